@@ -130,7 +130,7 @@ inline void note_running(LastRuns& runs, const LockStatus& lock, const History& 
     keys.push_back(servers.key_prefix() + key);
     const std::vector<Copies> all = servers.read(keys, haste);
     detail::admin::Reading reading = detail::admin::reading_of(key, all.back());
-    if (reading.status.has_other_type) detail::admin::add_holders(servers, {&reading, 1});
+    if (reading.status.has_other_type) detail::admin::add_holders(servers, {&reading, 1}, haste);
     return state_of(std::move(reading.status), all);
 }
 

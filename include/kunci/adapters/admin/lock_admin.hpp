@@ -35,7 +35,8 @@ namespace kunci {
 /// for a cluster, and several for a `Redlock`. It has connections of its own. Each command may take
 /// `ClientOptions::operation_timeout`, and the other client options are ignored.
 ///
-/// A server of a `Redlock` that has not answered is left out for five such timeouts, if the others are a quorum.
+/// A server of a `Redlock` that has not answered is left out for five such timeouts, and at most 25 s, if the others
+/// are a quorum.
 ///
 /// Thread-safe. Each call blocks its thread. Copies share their connections.
 class LockAdmin {
@@ -96,8 +97,8 @@ class LockAdmin {
   private:
     [[nodiscard]] std::vector<detail::admin::Reading> read_all(std::span<const std::string> keys) const {
         for (const std::string& key : keys) static_cast<void>(LockKey{servers_.key_prefix(), key});
-        std::vector<detail::admin::Reading> readings = detail::admin::read_locks(servers_, keys, {});
-        detail::admin::add_holders(servers_, readings);
+        std::vector<detail::admin::Reading> readings = detail::admin::read_locks(servers_, keys);
+        detail::admin::add_holders(servers_, readings, {});
         return readings;
     }
     [[nodiscard]] detail::admin::Reading read(std::string_view key) const {

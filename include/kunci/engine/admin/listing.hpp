@@ -128,10 +128,7 @@ class Listing {
     [[nodiscard]] Outcome send_scan(const SlotOwner& owner, std::size_t count) const {
         const Command command =
             Command{"SCAN"}.add(cursor_.of_scan).add("MATCH").add(pattern_).add("COUNT").add(count);
-        if (servers_.left_out()[cursor_.server]) return servers_.fault_of_left_out(cursor_.server);
-        Outcome outcome = server().execute_in_slot(owner.first_slot, command, servers_.deadline());
-        servers_.note(cursor_.server, outcome);
-        return outcome;
+        return servers_.ask_one(cursor_.server, owner.first_slot, command);
     }
 
     [[nodiscard]] std::string address_of(const SlotOwner& owner) const {
@@ -179,11 +176,11 @@ class Listing {
             for (std::string& name : names) page_.locks.push_back({.key = std::move(name)});
             return;
         }
-        std::vector<Reading> readings = read_locks(servers_, names, {});
+        std::vector<Reading> readings = read_locks(servers_, names);
         std::erase_if(readings, [this](const Reading& each) {
             return each.status.is_free() || is_window(each) || was_listed(each);
         });
-        add_holders(servers_, readings);
+        add_holders(servers_, readings, {});
         for (Reading& each : readings) {
             // A shared lock may have ended since its key was read.
             if (!each.status.is_free()) page_.locks.push_back(std::move(each.status));

@@ -3,8 +3,8 @@
 // Reads what the servers know about locks: first the keys, and then what GET cannot tell.
 
 #include <kunci/adapters/admin/types.hpp>
-#include <kunci/adapters/hiredis/connection.hpp>
 #include <kunci/connection/command.hpp>
+#include <kunci/engine/admin/server_calls.hpp>
 #include <kunci/engine/admin/servers.hpp>
 #include <kunci/engine/protocol/holders_query.hpp>
 #include <kunci/lock_holders.hpp>
@@ -98,43 +98,35 @@ void in_rounds(std::span<Item> all, const auto& use) {
 
 /// Reads the keys of the locks `names`.
 [[nodiscard]] inline std::vector<Reading> read_locks(const Servers& servers,
-                                                     std::span<const std::string> names, const Haste& haste) {
+                                                     std::span<const std::string> names) {
     std::vector<Reading> readings;
     in_rounds(names, [&](std::span<const std::string> some) {
         std::vector<std::string> keys;
         for (const std::string& name : some) keys.push_back(servers.key_prefix() + name);
-        const std::vector<Copies> copies = servers.read(keys, haste);
+        const std::vector<Copies> copies = servers.read(keys, {});
         for (std::size_t i = 0; i < some.size(); ++i) readings.push_back(reading_of(some[i], copies[i]));
     });
     return readings;
 }
 
 /// Runs all `queries` at once, each to its end.
-inline void run_together(const Servers& servers, std::span<protocol::HoldersQuery> queries) {
-    HiredisConnection::Calls calls;
-    const std::vector<bool> is_left_out = servers.left_out();
+inline void run_together(const Servers& servers, std::span<protocol::HoldersQuery> queries,
+                         const Haste& haste) {
+    ServerCalls calls = servers.calls(haste);
     while (true) {
         std::optional<TimePoint> wake_at;
         for (std::size_t i = 0; i < queries.size(); ++i) {
-            while (const auto request = queries[i].next_request(SteadyClock::now())) {
-                const std::size_t server = request->node;
-                if (is_left_out[server]) {
-                    queries[i].on_outcome(server, 0, servers.fault_of_left_out(server), SteadyClock::now());
-                } else {
-                    calls.submit(servers[server], request->command, request->deadline,
-                                 i * servers.size() + server);
-                }
-            }
+            while (const auto request = queries[i].next_request(SteadyClock::now()))
+                calls.submit(request->node, request->command, request->deadline, i);
             if (queries[i].awaits_outcomes())
                 wake_at = (std::min)(queries[i].wake_at(), wake_at.value_or((TimePoint::max)()));
         }
         if (!wake_at) return;
-        std::optional<Completion> done = calls.next(*wake_at);
+        std::optional<ServerCalls::Done> done = calls.next(*wake_at);
         if (!done) continue;
-        done->outcome.set_origin(
-            0);  // here it counts the sessions of one connection, and identifies no server
-        queries[done->tag / servers.size()].on_outcome(done->tag % servers.size(), 0, done->outcome,
-                                                       SteadyClock::now());
+        // A connection's origin counts its sessions, and identifies no server.
+        done->outcome.set_origin(0);
+        queries[done->tag].on_outcome(done->server, 0, done->outcome, SteadyClock::now());
     }
 }
 
@@ -159,12 +151,13 @@ inline void note_holders(Reading& reading, const protocol::HoldersQuery& query, 
 
 /// Reads the members by which each of `groups` is known again. The lowest scores are those of the oldest members, and
 /// a refresh does not change them.
-inline void add_oldest_members(const Servers& servers, const std::vector<Reading*>& groups) {
+inline void add_oldest_members(const Servers& servers, const std::vector<Reading*>& groups,
+                               const Haste& haste) {
     constexpr std::size_t most = 100;
     std::vector<Command> commands;
     for (const Reading* each : groups)
         commands.push_back(Command{"ZRANGE"}.add_key(each->lock_key).add(0).add(most - 1));
-    const std::vector<Outcomes> outcomes = servers.ask(commands, {});
+    const std::vector<Outcomes> outcomes = servers.ask(commands, haste);
     for (std::size_t i = 0; i < groups.size(); ++i) {
         std::set<std::string> members;
         std::vector<Error> errors;
@@ -185,7 +178,7 @@ inline void add_oldest_members(const Servers& servers, const std::vector<Reading
 }
 
 /// Adds what GET cannot tell: the holders of a shared lock, and the waiters of any.
-inline void add_holders(const Servers& servers, std::span<Reading> readings) {
+inline void add_holders(const Servers& servers, std::span<Reading> readings, const Haste& haste) {
     std::vector<Reading*> known;
     for (Reading& each : readings) {
         if (each.status.state != LockStatus::State::unknown) known.push_back(&each);
@@ -194,13 +187,13 @@ inline void add_holders(const Servers& servers, std::span<Reading> readings) {
         std::vector<protocol::HoldersQuery> queries;
         for (const Reading* each : some)
             queries.emplace_back(each->lock_key, servers.size(), servers.deadline());
-        run_together(servers, queries);
+        run_together(servers, queries, haste);
         std::vector<Reading*> groups;
         for (std::size_t i = 0; i < some.size(); ++i) {
             note_holders(*some[i], queries[i], servers);
             if (some[i]->status.has_other_type && some[i]->status.is_shared()) groups.push_back(some[i]);
         }
-        if (!groups.empty()) add_oldest_members(servers, groups);
+        if (!groups.empty()) add_oldest_members(servers, groups, haste);
     });
 }
 

@@ -10,6 +10,7 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/engine/admin/server_calls.hpp>
 #include <kunci/engine/admin/silences.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
@@ -20,10 +21,10 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <span>
-#include <stop_token>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -59,14 +60,6 @@ namespace kunci::detail::admin {
     }
     protocol::raise({.code = errors.front().errc(), .what = std::move(what)});
 }
-
-/// How long `Servers::ask` waits. By default it waits for all servers, but asks none that was silent a moment ago.
-struct Haste {
-    /// Once a quorum has answered, the other servers get only a moment more.
-    bool quorum_suffices = false;
-    /// A stop request ends the wait with `WaitCancelled`.
-    std::stop_token cancel = {};
-};
 
 /// What one server has made of several commands.
 struct Outcomes {
@@ -118,24 +111,31 @@ class Servers {
         return connections_;
     }
 
+    /// For a caller that sends each server its own commands. This must outlive the result.
+    [[nodiscard]] ServerCalls calls(const Haste& haste) const { return {connections_, *silences_, haste}; }
+
+    /// Sends `command` to one server, which in a cluster is the master of `slot`.
+    [[nodiscard]] Outcome ask_one(std::size_t server, std::uint16_t slot, const Command& command) const {
+        HiredisConnection& connection = *connections_[server];
+        if (silences_->left_out(SteadyClock::now())[server]) return fault_of_left_out(connection.address());
+        Outcome outcome = connection.execute_in_slot(slot, command, deadline());
+        silences_->note(server, outcome, SteadyClock::now());
+        return outcome;
+    }
+
     /// Sends the same commands to all servers at once. Returns one entry for each server.
     [[nodiscard]] std::vector<Outcomes> ask(const std::vector<Command>& commands, const Haste& haste) const {
-        HiredisConnection::Calls calls;
-        const std::stop_callback wake{haste.cancel, [&calls] { calls.wake(); }};
-        const std::vector<bool> is_left_out = haste.quorum_suffices ? std::vector<bool>(size()) : left_out();
-        std::vector<Outcomes> outcomes = submit(calls, commands, is_left_out);
+        ServerCalls in_flight = calls(haste);
+        std::vector<Outcomes> outcomes = submit(in_flight, commands);
         std::vector<std::size_t> open(size(), commands.size());
         std::size_t answered = 0;
         TimePoint until = (TimePoint::max)();  // each command ends at its own deadline
-        const auto asked = static_cast<std::size_t>(std::ranges::count(is_left_out, false));
-        for (std::size_t left = asked * commands.size(); left > 0 && SteadyClock::now() < until;) {
-            if (haste.cancel.stop_requested()) throw WaitCancelled{"kunci: the wait was cancelled"};
-            std::optional<Completion> done = calls.next(until);
+        for (std::size_t left = size() * commands.size(); left > 0 && SteadyClock::now() < until;) {
+            std::optional<ServerCalls::Done> done = in_flight.next(until);
             if (!done) continue;
             --left;
-            const std::size_t server = done->tag / commands.size();
-            note(server, done->outcome);
-            outcomes[server].of_commands[done->tag % commands.size()] = std::move(done->outcome);
+            const std::size_t server = done->server;
+            outcomes[server].of_commands[done->tag] = std::move(done->outcome);
             outcomes[server].received_at = SteadyClock::now();
             if (--open[server] > 0 || error_in(server, outcomes[server].of_commands.front())) continue;
             if (++answered == quorum() && haste.quorum_suffices) until = SteadyClock::now() + moment;
@@ -170,32 +170,17 @@ class Servers {
         return error_of(connections_[server]->address(), reply);
     }
 
-    // For callers that send by themselves. See `Silences`.
-    [[nodiscard]] std::vector<bool> left_out() const { return silences_->left_out(SteadyClock::now()); }
-    [[nodiscard]] Fault fault_of_left_out(std::size_t server) const {
-        return Fault::not_sent(Errc::unreachable,
-                               "redis at " + connections_[server]->address() + ": no answer a moment ago");
-    }
-    void note(std::size_t server, const Outcome& outcome) const {
-        silences_->note(server, outcome, SteadyClock::now());
-    }
-
   private:
     static constexpr std::chrono::milliseconds moment{100};
 
     /// Returns the outcomes that stand if the servers do not answer.
-    std::vector<Outcomes> submit(HiredisConnection::Calls& calls, const std::vector<Command>& commands,
-                                 const std::vector<bool>& is_left_out) const {
+    std::vector<Outcomes> submit(ServerCalls& in_flight, const std::vector<Command>& commands) const {
         const Deadline by = deadline();
         std::vector<Outcomes> outcomes;
         for (std::size_t server = 0; server < size(); ++server) {
-            HiredisConnection& connection = *connections_[server];
-            for (std::size_t i = 0; i < commands.size() && !is_left_out[server]; ++i)
-                calls.submit(connection, commands[i], by, server * commands.size() + i);
-            const Fault missing = is_left_out[server]
-                                      ? fault_of_left_out(server)
-                                      : Fault::maybe_executed("redis at " + connection.address() +
-                                                              " is slower than the others");
+            for (std::size_t i = 0; i < commands.size(); ++i) in_flight.submit(server, commands[i], by, i);
+            const Fault missing = Fault::maybe_executed("redis at " + connections_[server]->address() +
+                                                        " is slower than the others");
             outcomes.push_back({std::vector<Outcome>(commands.size(), missing)});
         }
         return outcomes;

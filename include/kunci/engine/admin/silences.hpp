@@ -7,9 +7,15 @@
 
 #include <atomic>
 #include <cstddef>
+#include <string>
 #include <vector>
 
 namespace kunci::detail::admin {
+
+/// Returns the fault of a command that is not sent, because its server is left out.
+[[nodiscard]] inline Fault fault_of_left_out(const std::string& address) {
+    return Fault::not_sent(Errc::unreachable, "redis at " + address + ": no answer a moment ago");
+}
 
 /// Remembers which servers of a Redlock have been silent lately. A list takes many round trips, and each would otherwise
 /// wait a whole timeout for a server that hangs. Thread-safe.
