@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/detail/companion_key.hpp>
+#include <kunci/detail/token_kind.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 
 #include "group_record.hpp"
@@ -115,7 +116,7 @@ class RecordReader {
         if (write[2].ends_with(scripts::waiter_suffix)) return reserve(write[1]);
         current_[write[1]] = record_.tenures.size();
         const auto expiry = std::atoll(write[4].c_str());
-        const std::string token = write[2].substr(0, write[2].find('/'));  // the workers log no label
+        const std::string token{kunci::detail::without_label(write[2])};  // the workers log no label
         record_.tenures.push_back({write[1], token, expiry, End::not_yet, expiry});
     }
 

@@ -83,8 +83,8 @@ class LockAdmin {
     /// notices the loss before the next holder begins. A holder that has come since the start of the call keeps its lock.
     ///
     /// Throws an `Error` if too few servers answer. The lock may then be broken or not.
-    BreakResult break_lock(
-        std::string_view key) const {  // NOLINT(modernize-use-nodiscard): often of no interest
+    // NOLINTNEXTLINE(modernize-use-nodiscard): the result is often of no interest
+    BreakResult break_lock(std::string_view key) const {
         return detail::admin::break_lock(servers_, read(key), std::nullopt);
     }
 

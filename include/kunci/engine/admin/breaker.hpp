@@ -201,21 +201,12 @@ return 0
     std::string secrets_;
 };
 
-/// Returns those secrets of `lock` that have their digest in `tenure`.
-[[nodiscard]] inline std::vector<std::string> secrets_in(const Reading& lock, std::string_view tenure) {
-    std::vector<std::string> secrets = lock.secrets;
-    std::erase_if(secrets, [tenure](const std::string& each) {
-        return tenure.find(Reading::digest_of(each)) == std::string_view::npos;
-    });
-    return secrets;
-}
-
 /// See `LockAdmin::break_lock`. `lock` was read just now.
 [[nodiscard]] inline BreakResult break_lock(const Servers& servers, const Reading& lock,
                                             std::optional<std::string_view> tenure) {
     using State = LockStatus::State;
     const LockStatus& status = lock.status;
-    const std::vector<std::string> secrets = secrets_in(lock, tenure.value_or(status.tenure));
+    const std::vector<std::string> secrets = tenure ? lock.secrets_in(*tenure) : lock.secrets;
     if (!secrets.empty()) return Breaker{servers, lock, secrets}.run();
     const bool is_unread = status.state == State::unknown || may_be_shared(status) ||
                            (status.is_shared() && lock.secrets.empty());

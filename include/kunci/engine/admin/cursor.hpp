@@ -23,8 +23,8 @@ struct Cursor {
     std::size_t server = 0;     ///< Of a Redlock.
     std::uint64_t skipped = 0;  ///< A bit for each server that has failed.
     std::uint16_t slot = 0;     ///< The masters of a cluster with a lower first slot are done.
-    std::uint16_t master =
-        0;  ///< A checksum of the address where `of_scan` is from. It means nothing elsewhere.
+    /// A checksum of the address that has given `of_scan`, which means nothing to another server.
+    std::uint16_t master = 0;
     std::size_t count = 0;      ///< So many keys are expected to fill a page, or 0.
     std::string of_scan = "0";  ///< The server's own cursor.
 

@@ -16,6 +16,7 @@
 #include <chrono>
 #include <cstddef>
 #include <functional>
+#include <iterator>
 #include <map>
 #include <optional>
 #include <set>
@@ -32,21 +33,33 @@ namespace kunci::detail::admin {
            lock.time_left != (std::chrono::milliseconds::max)();
 }
 
+/// A `LockStatus::tenure` is a row of digests, one for each secret.
+inline constexpr std::size_t digits_of_digest = 16;
+
+[[nodiscard]] inline std::string digest_of(std::string_view secret) {
+    return {scripts::sha1_hex(secret).data(), digits_of_digest};
+}
+
 /// The status of a lock, with the secrets that a break needs.
 struct Reading {
     LockStatus status;
     std::string lock_key;  ///< With the prefix.
-    /// The value that the most servers have, or the oldest members of a group. Each has its digest in `status.tenure`.
+    /// The value that the most servers have, or the oldest members of a group.
     std::vector<std::string> secrets = {};
     std::vector<std::size_t> servers_with_key = {};
 
-    static constexpr std::size_t digits_of_digest = 16;
-    [[nodiscard]] static std::string digest_of(std::string_view secret) {
-        return {scripts::sha1_hex(secret).data(), digits_of_digest};
-    }
     void add_secret(const std::string& secret) {
         secrets.push_back(secret);
         status.tenure += digest_of(secret);
+    }
+
+    /// Returns those secrets that have their digest in `tenure`.
+    [[nodiscard]] std::vector<std::string> secrets_in(std::string_view tenure) const {
+        std::vector<std::string> found;
+        std::ranges::copy_if(secrets, std::back_inserter(found), [tenure](const std::string& each) {
+            return tenure.find(digest_of(each)) != std::string_view::npos;
+        });
+        return found;
     }
 };
 
@@ -90,8 +103,8 @@ void in_rounds(std::span<Item> all, const auto& use) {
     } else if (value == "released") {
         lock.state = State::released;
     } else {
-        lock.state =
-            label_of(value + "/.").empty() ? State::foreign : State::held;  // only a token yields a label
+        const bool is_token = !label_of(value + "/.").empty();  // only a token yields a label
+        lock.state = is_token ? State::held : State::foreign;
     }
     return reading;
 }
