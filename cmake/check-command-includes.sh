@@ -10,11 +10,12 @@ private_folders='detail|engine|scripts'
 listed='
 kunci/detail/companion_key.hpp
 kunci/detail/printable.hpp
-kunci/detail/token_kind.hpp
+kunci/detail/random_bytes.hpp
 kunci/detail/whole_number.hpp
 kunci/engine/admin/own_keys.hpp
 kunci/engine/admin/readings.hpp
 kunci/engine/admin/servers.hpp
+kunci/engine/protocol/node/lease_terms.hpp
 kunci/engine/redis/cluster/layout.hpp
 kunci/engine/redis/cluster/layout_vote.hpp
 kunci/engine/redis/cluster/search_round.hpp
@@ -24,7 +25,6 @@ kunci/engine/redis/net/url_hosts.hpp
 kunci/engine/redis/sentinel/answer.hpp
 kunci/engine/redis/sentinel/master_vote.hpp
 kunci/engine/redis/sentinel/sentinel_replies.hpp
-kunci/scripts/lock_scripts.hpp
 kunci/scripts/queue_scripts.hpp
 '
 

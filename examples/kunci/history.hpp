@@ -9,11 +9,11 @@
 
 #include "answers.hpp"
 #include "durations.hpp"
+#include "holder_digest.hpp"
 #include "leftover.hpp"
 #include "record.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -25,14 +25,6 @@ namespace kunci::command {
 
 [[nodiscard]] inline std::string history_key(std::string_view lock_key) {
     return std::string{detail::companion_key(detail::admin::history_prefix, lock_key).view()};
-}
-
-/// Returns the `scripts::holder_digest` of an exclusive holder. Both that and its tenure begin the SHA-1 of its token.
-[[nodiscard]] inline std::int64_t holder_digest_of(const LockStatus& lock) {
-    std::int64_t digest = 0;
-    std::from_chars(lock.tenure.data(), lock.tenure.data() + std::min<std::size_t>(lock.tenure.size(), 8),
-                    digest, 16);
-    return digest;
 }
 
 struct History {
@@ -51,7 +43,8 @@ struct History {
     /// Returns the holder if it is that of `lock`.
     [[nodiscard]] std::optional<Holder> holder_of(const LockStatus& lock) const {
         const bool is_exclusive = lock.state == LockStatus::State::held && !lock.has_other_type;
-        return is_exclusive && holder && holder->digest == holder_digest_of(lock) ? holder : std::nullopt;
+        return is_exclusive && holder && holder->digest == holder_digest_in(lock.tenure) ? holder
+                                                                                         : std::nullopt;
     }
 
     void add_duration(milliseconds duration) {

@@ -5,6 +5,7 @@
 // Lost packets are repeated by TCP after up to several seconds, and by the resolver after 5 s. A longer operation
 // timeout would outlast that too. But it would delay each refresh, each poll and the exit while a server is silent.
 
+#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/error.hpp>
 #include <kunci/lock_operations.hpp>
@@ -47,7 +48,7 @@ namespace kunci::command {
         nodes, [](const NodeOutcome& each) { return is_silence(each.error, each.detail); });
     const auto answered = std::ranges::count_if(
         nodes, [](const NodeOutcome& each) { return !each.error || each.error == Errc::lock_held; });
-    return silent > 0 && 2 * (silent + answered) > std::ssize(nodes);
+    return silent > 0 && static_cast<std::size_t>(silent + answered) >= protocol::quorum_of(nodes.size());
 }
 
 /// Returns the one of `errors` that says why `servers` servers gave no quorum. That is silence only if the other
@@ -56,7 +57,7 @@ namespace kunci::command {
     const auto is_silent = [](const Error& each) { return is_silence(each); };
     const std::size_t others =
         errors.size() - static_cast<std::size_t>(std::ranges::count_if(errors, is_silent));
-    const bool is_decided = others == errors.size() || 2 * others >= servers;
+    const bool is_decided = others == errors.size() || servers - others < protocol::quorum_of(servers);
     return is_decided ? *std::ranges::find_if_not(errors, is_silent)
                       : *std::ranges::find_if(errors, is_silent);
 }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/random_bytes.hpp>
 #include <kunci/kunci.hpp>
 
 #include "../durations.hpp"
@@ -17,7 +18,6 @@
 #include <algorithm>
 #include <chrono>
 #include <optional>
-#include <random>
 #include <stdexcept>
 #include <stop_token>
 #include <string>
@@ -31,14 +31,6 @@ class HasHadItsRun : public std::runtime_error {
   public:
     using std::runtime_error::runtime_error;
 };
-
-/// Returns 32 hexadecimal digits that no other firing has.
-[[nodiscard]] inline std::string random_id() {
-    std::random_device random;
-    std::string id(32, '0');
-    for (char& each : id) each = "0123456789abcdef"[random() % 16];
-    return id;
-}
 
 /// One firing of a job with `--once-per`. It writes nothing until it has the lock, so a machine that dies
 /// while it waits leaves the run to the others. schedule.hpp has the rule.
@@ -220,7 +212,7 @@ class OncePer {
     LockOperations& locks_;
     const milliseconds period_;
     const Moment fired_at_ = this_moment();
-    const std::string id_ = random_id();
+    const std::string id_{detail::RandomToken{}.view()};
     const std::string lock_key_ = servers_.key_prefix() + options_.key;
     const std::string record_key_ = lock_key_ + std::string{last_runs_suffix};
     const std::string mark_ = std::string{window_mark} + id_;

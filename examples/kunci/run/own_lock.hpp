@@ -2,21 +2,19 @@
 
 // Finds a `kunci run` that would wait for the run around it.
 
-#include <kunci/detail/token_kind.hpp>
 #include <kunci/kunci.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
 
-#include "../answers.hpp"
+#include "../holder_digest.hpp"
 #include "../options.hpp"
 #include "../server_set.hpp"
 #include "outer_runs.hpp"
 
 #include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <set>
 #include <stdexcept>
 #include <string>
-#include <string_view>
 #include <vector>
 
 namespace kunci::command {
@@ -37,25 +35,28 @@ namespace kunci::command {
     return tokens;
 }
 
-/// Returns how many holders the owner of `token` allows.
-[[nodiscard]] inline std::int64_t limit_in(std::string_view token) {
-    const std::string_view kind = detail::kind_of(token);
-    if (kind.empty()) return 1;
-    return kind == "*" ? detail::no_limit : number_or_zero<std::int64_t>(kind.substr(1));
+/// Whether `taken` holders of the lock leave no permit for a run with `options`.
+[[nodiscard]] inline bool is_filled_by(std::int64_t taken, const RunOptions& options, LockOperations& locks) {
+    const auto is_reached = [taken](std::optional<std::int64_t> limit) { return limit && taken >= *limit; };
+    if (!options.shares() || is_reached(options.lock.limit)) return true;
+    try {
+        // All holders fit into the lowest of their limits. So `taken` reaches that only if there is no other holder.
+        return is_reached(locks.holders(options.key).limit);
+    } catch (const Error&) {
+        return false;  // the acquire reports it
+    }
 }
 
 /// Throws `std::invalid_argument` if the outer runs alone leave no permit in the lock.
 inline void refuse_own_lock(const OuterRuns& outer, const RunOptions& options, ServerSet& servers,
-                            const Haste& haste) {
+                            LockOperations& locks, const Haste& haste) {
     if (outer.holders.empty()) return;
-    std::int64_t limit = options.lock.limit.value_or(options.lock.shared ? detail::no_limit : 1);
-    std::int64_t taken = 0;
-    for (const std::string& token : tokens_under(servers.key_prefix() + options.key, servers, haste)) {
-        if (std::ranges::count(outer.holders, scripts::holder_digest(token)) == 0) continue;
-        ++taken;
-        limit = (std::min)(limit, limit_in(token));
-    }
-    if (taken < limit) return;
+    const auto is_outer = [&outer](const std::string& token) {
+        return std::ranges::count(outer.holders, holder_digest_of(token)) > 0;
+    };
+    const std::int64_t taken =
+        std::ranges::count_if(tokens_under(servers.key_prefix() + options.key, servers, haste), is_outer);
+    if (taken == 0 || !is_filled_by(taken, options, locks)) return;
     throw std::invalid_argument{options.key +
                                 " is held by a kunci run around this one, so the command can never run; "
                                 "take the lock only once, or use another key"};
