@@ -2,14 +2,18 @@
 #include "diagnosis.hpp"
 #include "fixtures.hpp"
 #include "program.hpp"
+#include "support/locks_on_redis.hpp"
 
 #include <gtest/gtest.h>
 
+#include <chrono>
 #include <string>
 #include <vector>
 
 namespace kunci::test {
 namespace {
+
+using namespace std::chrono_literals;
 
 class Nesting : public ::testing::Test {
   protected:
@@ -77,6 +81,19 @@ TEST_F(Nesting, of_a_shared_lock_is_an_error_only_if_the_outer_runs_leave_no_pla
     expect_error({{"k"}, {"k", "--shared"}});
     expect_error({{"k", "--limit", "2"}, {"k", "--shared"}, {"k", "--shared"}});
     expect_error({{"k", "--shared"}, {"k", "--shared"}, {"k", "--limit", "2"}});
+}
+
+TEST_F(Nesting, of_a_semaphore_is_no_error_if_a_stranger_has_a_permit) {
+    static_cast<void>(client(server).acquire("k", {.ttl = 1h, .limit = 2}));
+    expect_silent_skip({{"k", "--limit", "5"}, {"k", "--limit", "5"}});
+}
+
+TEST_F(Nesting, is_found_by_the_digest_that_other_releases_know) {
+    const std::string job = R"sh(
+        token=$(redis-cli -u "$KUNCI_REDIS_URL" get lock:k)
+        digest=$((0x$(printf %s "$token" | sha1sum | cut -c 1-8)))
+        [ "${KUNCI_OUTER_LOCKS#* }" = "$digest" ])sh";
+    EXPECT_EQ(kunci_on(server, run_arguments("k", {}, {"sh", "-c", job})).exit_code, 0);
 }
 
 TEST_F(Nesting, lets_a_daemon_wait_for_the_lock_of_the_job_that_has_started_it) {

@@ -264,6 +264,19 @@ TEST(SharingOnSeveralServers, has_readers_without_a_fencing_token_and_no_limit) 
     EXPECT_FALSE(locks.refresh(reader, 1h));
 }
 
+TEST(SharingOnSeveralServers, names_the_readers_without_waiting_for_a_server_that_hangs) {
+    ThreeServers servers;
+    auto locks = servers.locks({.operation_timeout = 10s, .label = "web-7"});
+    static_cast<void>(locks.acquire("k", {.ttl = 1h, .shared = true}));
+    ASSERT_TRUE(servers.all_have("lock:k"));
+    servers[2].pause();
+    PseudoTerminal terminal;
+    EXPECT_EQ(
+        terminal.run(servers.urls(), run_arguments("k", {"--operation-timeout", "1h"}, {"true"})).exit_code(),
+        75);
+    EXPECT_PRED2(contains, terminal.shown(), "web-7");
+}
+
 TEST_F(Sharing, doctor_only_warns_of_missing_rights_and_its_advice_helps) {
     const std::string url = ordinary_user();
     const Diagnosis diagnosis = diagnose(url);

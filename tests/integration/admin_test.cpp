@@ -73,6 +73,8 @@ void expect_list_and_break(const std::string& urls, const std::string& name = "d
     const LockStatus& exclusive = page.locks[page.locks[0].key == name ? 0 : 1];
     const LockStatus& shared = page.locks[page.locks[0].key == name ? 1 : 0];
     EXPECT_TRUE(exclusive.state == State::held && shared.state == State::held);
+    EXPECT_TRUE(shared.is_shared() && !exclusive.is_shared());
+    EXPECT_FALSE(exclusive.is_free() || exclusive.is_reserved());
     EXPECT_EQ(exclusive.label, "user 42");
     EXPECT_GT(exclusive.time_left, 50min);
     EXPECT_EQ(shared.holders.value().list.at(0).label, "r");
@@ -219,12 +221,15 @@ TEST_F(Admin, names_what_is_no_holder_and_breaks_what_it_can_compare) {
     server_.command({"SET", "lock:string", "another's"});
     server_.command({"HSET", "lock:hash", "a", "1"});
     server_.command({"SET", "lock:empty", ""});
+    server_.command({"SET", "lock:turn", some_token + "/next waiter", "EX", "600"});
     std::vector<State> states;
     for (const LockStatus& each : admin_.status_of_all({"free", "kept", "string", "hash"}))
         states.push_back(each.state);
     EXPECT_EQ(states, (std::vector{State::free, State::released, State::foreign, State::foreign}));
+    EXPECT_TRUE(admin_.status("free").is_free());
     EXPECT_TRUE(admin_.status("string").is_stuck);
-    for (const char* key : {"kept", "string"}) EXPECT_TRUE(is_broken_at_once(admin_.break_lock(key)));
+    EXPECT_TRUE(admin_.status("turn").is_reserved());
+    for (const char* key : {"kept", "string", "turn"}) EXPECT_TRUE(is_broken_at_once(admin_.break_lock(key)));
     for (const char* key : {"hash", "empty"})
         EXPECT_EQ(admin_.break_lock(key).outcome, BreakResult::Outcome::not_a_lock);
     EXPECT_EQ(names_in(admin_), (Names{"empty", "hash"}));
