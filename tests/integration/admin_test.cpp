@@ -1,6 +1,7 @@
 // LockAdmin on one server, a Redlock, Sentinel and a cluster. tests/command/notice_test.cpp has the time that a break
 // gives a holder.
 #include <kunci/admin.hpp>
+#include <kunci/engine/admin/silences.hpp>
 
 #include "support/cluster.hpp"
 #include "support/locks_on_redis.hpp"
@@ -312,6 +313,23 @@ TEST_F(AdminOfRedlock, does_not_ask_a_server_that_hangs_in_each_step) {
     EXPECT_LT(servers_[1].executed("scan"), 20U) << "it has no lock that is new";
     const LockStatus lock = admin.status("1");
     EXPECT_TRUE(lock.state == State::held && lock.holders && lock.errors.size() == 1);
+}
+
+TEST(AdminSilences, leave_a_server_out_only_while_a_quorum_of_the_others_works) {
+    const TimePoint now = TimePoint{} + 1h;
+    const std::vector<bool> none{false, false, false};
+    const std::vector<bool> last{false, false, true};
+    for (const Outcome& failure : {Outcome{Fault::not_sent(Errc::unreachable, "refused")},
+                                   Outcome{Reply::error("LOADING the dataset")}}) {
+        detail::admin::Silences silences{3, 1s};
+        silences.note(2, Fault::not_sent(Errc::connect_timeout, "no answer"), now);
+        EXPECT_EQ(silences.left_out(now), last);
+        silences.note(0, failure, now);
+        EXPECT_EQ(silences.left_out(now), none);
+        silences.note(0, Reply::error("WRONGTYPE is an answer"), now);
+        EXPECT_EQ(silences.left_out(now + 4s), last);
+        EXPECT_EQ(silences.left_out(now + 5s), none);
+    }
 }
 
 TEST(AdminOfSentinel, lists_and_breaks_and_searches_a_new_master_from_its_start) {

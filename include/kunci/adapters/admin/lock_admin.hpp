@@ -35,8 +35,8 @@ namespace kunci {
 /// for a cluster, and several for a `Redlock`. It has connections of its own. Each command may take
 /// `ClientOptions::operation_timeout`, and the other client options are ignored.
 ///
-/// A server of a `Redlock` that has not answered is left out for five such timeouts, and at most 25 s, if the others
-/// are a quorum.
+/// A server of a `Redlock` that has not answered is left out for five such timeouts, and at most 25 s, as long as a
+/// quorum of the others works.
 ///
 /// Thread-safe. Each call blocks its thread. Copies share their connections.
 class LockAdmin {

@@ -1,6 +1,8 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/connection/server_error.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
@@ -23,35 +25,46 @@ class Silences {
   public:
     /// `timeout`: for one command.
     Silences(std::size_t servers, Duration timeout)
-        : pause_{5 * protocol::background_timeout(timeout)}, until_(servers) {}
+        : pause_{5 * protocol::background_timeout(timeout)}, servers_(servers) {}
 
     void note(std::size_t server, const Outcome& outcome, TimePoint now) {
+        servers_[server].is_failing = !outcome.has_reply() || is_refusal(outcome.reply());
         if (outcome.has_reply()) {
-            until_[server] = TimePoint{};
+            servers_[server].left_out_until = TimePoint{};
         } else if (is_silence(outcome.fault().code)) {
-            until_[server] = saturating_add(now, pause_);
+            servers_[server].left_out_until = saturating_add(now, pause_);
         }
     }
 
-    /// Returns for each server whether not to ask it. None is left out if the others would be no quorum.
+    /// Returns for each server whether not to ask it. None is left out unless the servers that work are a quorum.
     [[nodiscard]] std::vector<bool> left_out(TimePoint now) const {
         std::vector<bool> is_left_out;
-        std::size_t others = 0;
-        for (const auto& until : until_) {
-            is_left_out.push_back(now < until.load());
-            if (!is_left_out.back()) ++others;
+        std::size_t working = 0;
+        for (const Server& each : servers_) {
+            is_left_out.push_back(now < each.left_out_until.load());
+            if (!is_left_out.back() && !each.is_failing) ++working;
         }
-        if (others < protocol::quorum_of(until_.size())) is_left_out.assign(until_.size(), false);
+        if (working < protocol::quorum_of(servers_.size())) is_left_out.assign(servers_.size(), false);
         return is_left_out;
     }
 
   private:
+    struct Server {
+        std::atomic<bool> is_failing = false;  ///< By its last outcome.
+        std::atomic<TimePoint> left_out_until = TimePoint{};
+    };
+
     [[nodiscard]] static bool is_silence(Errc code) {
         return code == Errc::no_answer || code == Errc::connect_timeout || code == Errc::not_sent_in_time;
     }
+    /// Such as LOADING or NOAUTH.
+    [[nodiscard]] static bool is_refusal(const Reply& reply) {
+        return reply.is(Reply::Kind::error) &&
+               not_executed_error(server_error_word(reply.text())).has_value();
+    }
 
     const Duration pause_;
-    std::vector<std::atomic<TimePoint>> until_;
+    std::vector<Server> servers_;
 };
 
 }  // namespace kunci::detail::admin
