@@ -9,9 +9,10 @@ namespace kunci::test::with_callbacks::blocking {
 
 class BlockedCallback : public CallbackBench, public Observer {
   protected:
-    ~BlockedCallback() override {
+    /// The client must end before the destructor of its observer begins, which rewrites the vptr.
+    void TearDown() override {
         gate_.open();
-        locks_.reset();  // before the observer
+        locks_.reset();
     }
 
     void on_event(const Event& event) override {
