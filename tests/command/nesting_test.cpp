@@ -67,6 +67,19 @@ TEST_F(Nesting, of_one_lock_is_an_error_on_several_servers) {
     EXPECT_EQ(result.exit_code, 64) << result.err;
 }
 
+TEST_F(Nesting, of_readers_does_not_wait_for_a_server_that_hangs) {
+    ThreeServers servers;
+    servers[2].pause();
+    // Only the server that hangs could now tell whether a quorum has the outer reader.
+    const std::string job = R"sh(
+        redis-cli -u "$1" del lock:k >/dev/null
+        exec "$0" run k --shared --operation-timeout 1h echo the inner one runs)sh";
+    Program program{run_arguments("k", {"--shared", "--ttl", "1h", "--operation-timeout", "10s"},
+                                  {"sh", "-c", job, command_path, servers[0].url()}),
+                    {.url = servers.urls()}};
+    EXPECT_EQ(program.line("the inner one "), "runs");
+}
+
 TEST_F(Nesting, of_one_name_is_fine_with_another_prefix_or_server) {
     const RedisServer other;
     expect_run({{"k"}, {"k", "--key-prefix", "app:"}});
