@@ -47,7 +47,7 @@ struct LockStatus {
     /// The reasons why some servers, or the holders of a shared lock, could not be read.
     std::vector<Error> errors = {};
 
-    /// Returns whether anybody could take the lock: its state is `free`, and it is not stuck.
+    /// Returns whether the state is `free`, and the lock is not stuck.
     [[nodiscard]] bool is_free() const noexcept { return state == State::free && !is_stuck; }
     /// Returns whether readers or a semaphore have the lock.
     [[nodiscard]] bool is_shared() const noexcept { return holders && holders->shared; }
