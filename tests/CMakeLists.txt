@@ -28,7 +28,8 @@ if(LUA_FOUND)
     target_include_directories(kunci_conformance_tests SYSTEM PRIVATE ${LUA_INCLUDE_DIR})
     target_link_libraries(kunci_conformance_tests PRIVATE ${LUA_LIBRARIES})
 else()
-    set_source_files_properties(conformance/dragonfly_lua_test.cpp PROPERTIES HEADER_FILE_ONLY ON)  # not compiled
+    set_source_files_properties(conformance/dragonfly_lua_test.cpp conformance/interleaved_scripts_test.cpp
+        PROPERTIES HEADER_FILE_ONLY ON)  # not compiled
     target_compile_definitions(kunci_conformance_tests PRIVATE KUNCI_TEST_WITHOUT_LUA)
 endif()
 if(TARGET kunci::hiredis)
