@@ -67,7 +67,8 @@ TEST_F(OwnLock, of_a_mutex_is_a_deadlock_that_leaves_the_first_lock_as_it_is) {
         EXPECT_FALSE(mutex_.try_lock() || mutex_.try_lock_for(10ms));
         EXPECT_TRUE(mutex_.held());
     }
-    EXPECT_EQ(server_.cli({"KEYS", "lock:*"}), "");
+    // The wait that has timed out may still be leaving the queue.
+    EXPECT_TRUE(poll_until([&] { return server_.cli({"KEYS", "lock:*"}).empty(); }, 10s));
 }
 
 TEST_F(OwnLock, of_a_reader_may_be_shared_again_but_not_written) {
