@@ -172,6 +172,10 @@ choose_sanitizer_launcher() {
     "${launcher[@]}" true 2>/dev/null || launcher=() # a container may forbid it
 }
 
+# The word that goes before a test program which ctest does not start.
+# shellcheck disable=SC2034 # for the caller
+repeat_after_stall=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)/tests/support/repeat-after-stall.sh
+
 # stop_process PID: asks it to end and waits for that.
 stop_process() {
     kill "$1" 2>/dev/null || return 0

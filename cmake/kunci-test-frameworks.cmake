@@ -9,6 +9,24 @@ if(NOT Catch2_FOUND)
 endif()
 include(Catch)
 
+set(KUNCI_REPEAT_AFTER_STALL bash "${PROJECT_SOURCE_DIR}/tests/support/repeat-after-stall.sh")
+
+# kunci_repeat_after_stall(<target>): ctest starts the program through that script. Before CMake 3.29, only an "emulator"
+# can stand before each test.
+function(kunci_repeat_after_stall target)
+    set_property(TARGET ${target} PROPERTY CROSSCOMPILING_EMULATOR ${KUNCI_REPEAT_AFTER_STALL} ${CMAKE_CROSSCOMPILING_EMULATOR})
+endfunction()
+
+add_library(kunci_gtest_main STATIC support/gtest_main.cpp)
+target_link_libraries(kunci_gtest_main PUBLIC GTest::gtest PRIVATE kunci_dev_settings)
+set_target_properties(kunci_gtest_main PROPERTIES CXX_STANDARD 20 CXX_STANDARD_REQUIRED ON CXX_EXTENSIONS OFF)
+
+# kunci_use_gtest(<target>)
+function(kunci_use_gtest target)
+    target_link_libraries(${target} PRIVATE kunci_gtest_main)
+    kunci_repeat_after_stall(${target})
+endfunction()
+
 # kunci_add_suite_program(<target> <folder> [HEADER_ONLY] [<source>...]): a program of every *_test.cpp in that folder of
 # tests/, and of the further sources. It is a unity build, because most of the time goes into what the files have in common.
 function(kunci_add_suite_program target folder)
@@ -33,7 +51,7 @@ function(kunci_add_gtest folder)
     string(REPLACE / _ target kunci_${folder}_tests)
     string(REGEX REPLACE "/.*" "" label ${folder})
     kunci_add_suite_program(${target} ${folder} ${ARGN})
-    target_link_libraries(${target} PRIVATE GTest::gtest GTest::gtest_main)
+    kunci_use_gtest(${target})
     kunci_discover(${target} ${label} ${label})
 endfunction()
 

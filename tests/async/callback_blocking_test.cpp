@@ -24,8 +24,8 @@ class BlockedCallback : public CallbackBench, public Observer {
         const auto open_at_the_end = at_destruction([this] { gate_.open(); });
         const std::stop_token lost = guard.stop_token();
         const TimePoint first_end = guard.valid_until();
-        EXPECT_TRUE(poll_until([&] { return guard.valid_until() > first_end + 2s; }, in_the_end) ||
-                    stood_still(1s));
+        EXPECT_TRUE(poll_until([&] { return guard.valid_until() > first_end + 2s; }, in_the_end))
+            << repeat_if_stalled(1s);
         server_.command({"DEL", "lock:k"});
         EXPECT_TRUE(poll_until([&] { return lost.stop_requested(); }, in_the_end));
     }

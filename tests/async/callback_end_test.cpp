@@ -193,10 +193,11 @@ TEST_F(CallbackEnd, leaves_a_guard_its_refreshes_and_its_release) {
     CallbackLockGuard guard = lock("k", {.ttl = 3s, .wait_timeout = 10s});
     locks_.reset();
     const TimePoint first_end = guard.valid_until();
-    EXPECT_TRUE(poll_until([&] { return guard.valid_until() > first_end; }, in_the_end) || stood_still(1s));
+    EXPECT_TRUE(poll_until([&] { return guard.valid_until() > first_end; }, in_the_end))
+        << repeat_if_stalled(1s);
     const Answer<bool> released;
     guard.release(released);
-    EXPECT_TRUE(released.take() || stood_still(1s));
+    EXPECT_TRUE(released.take()) << repeat_if_stalled(1s);
     guard = {};
     EXPECT_TRUE(threads_end());
 }

@@ -37,14 +37,14 @@ TEST(AsyncCluster, follows_ask_and_moved_with_plain_and_fenced_locks) {
     cluster.move_key("lock:{t}held");
     expect_served();
     const TimePoint before = held.valid_until();
-    EXPECT_TRUE(loop.run_until([&] { return held.valid_until() > before; }) || stood_still(1s));
+    EXPECT_TRUE(loop.run_until([&] { return held.valid_until() > before; })) << repeat_if_stalled(1s);
     EXPECT_GT(cluster.errors("ASK"), 0U);
     EXPECT_EQ(cluster.errors("MOVED"), 0U);
 
     cluster.close_slot(slot);
     expect_served();
     EXPECT_LE(cluster.errors("MOVED"), 2U) << "the first MOVED corrects the table";
-    EXPECT_TRUE(loop.await(held.release()) || stood_still(1s));
+    EXPECT_TRUE(loop.await(held.release())) << repeat_if_stalled(1s);
     EXPECT_FALSE(target.has_key("lock:{t}held"));
     EXPECT_TRUE(loop.runs_dry()) << "fetching the table is no work for the loop";
 }

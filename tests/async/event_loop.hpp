@@ -196,7 +196,7 @@ class Loop {
     [[nodiscard]] bool run_until(const std::function<bool()>& is_done, const Patience& time = in_the_end) {
         const TimePoint start = SteadyClock::now();
         while (!is_done()) {
-            if (SteadyClock::now() - start > time.now()) return false;
+            if (time.is_over(start)) return false;
             context_.restart();
             if (context_.run_one_for(1ms) == 0 && context_.stopped()) let_pass(1ms);
         }
@@ -207,9 +207,14 @@ class Loop {
         const TimePoint start = SteadyClock::now();
         context_.restart();
         while (context_.run_one_for(10ms) == 0) {
-            if (context_.stopped() || SteadyClock::now() - start > time.now()) return false;
+            if (context_.stopped() || time.is_over(start)) return false;
         }
         return true;
+    }
+    /// Runs handlers until none is ready.
+    void run_ready() {
+        context_.restart();
+        context_.poll();
     }
     /// For tests in which nothing must happen for this long.
     void run_for(Duration time) {
@@ -219,7 +224,7 @@ class Loop {
     [[nodiscard]] bool runs_dry(const Patience& time = in_the_end) {
         const TimePoint start = SteadyClock::now();
         context_.restart();
-        while (!context_.stopped() && SteadyClock::now() - start <= time.now()) context_.run_one_for(10ms);
+        while (!context_.stopped() && !time.is_over(start)) context_.run_one_for(10ms);
         return context_.stopped();
     }
     /// Runs the loop on so many threads until it has no work left.

@@ -134,8 +134,7 @@ TEST_F(AsyncLoss, to_work_that_blocks_the_loop_is_explained_in_the_exception) {
 TEST_F(AsyncLoss, does_not_follow_from_a_short_block) {
     AsyncLockGuard guard = loop_.await(locks_.lock("k", {.ttl = 3s}));
     let_pass(1700ms);  // the refresh is due after 1 s, and is late by more than ttl / 6
-    if (stood_still(400ms)) return;
-    ASSERT_TRUE(observes(Kind::refreshed));
+    ASSERT_TRUE(observes(Kind::refreshed)) << repeat_if_stalled(400ms);
     EXPECT_TRUE(mentions(detail_of(Kind::trouble), "the event loop was blocked for "));
     EXPECT_TRUE(loop_.await(guard.release()));
 }

@@ -296,7 +296,7 @@ TEST_F(AsyncOperations, the_observer_hears_of_each_step_before_the_caller) {
             kinds.push_back(seen.event.kind);
     }
     EXPECT_EQ(kinds, (std::vector{Kind::acquired, Kind::refused, Kind::released}));
-    EXPECT_TRUE(observer_.count(Kind::waiting) == 1 || stood_still(50ms));
+    EXPECT_EQ(observer_.count(Kind::waiting), 1U) << repeat_if_stalled(50ms);
 }
 
 }  // namespace kunci::test::on_loop::operations

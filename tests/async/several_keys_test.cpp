@@ -53,8 +53,8 @@ TEST_F(AsyncSeveralKeys, cancel_the_work_when_one_is_lost) {
         loop_.spawn(store(locks_.with_lock_all(keys_, {.ttl = 1s, .wait_timeout = 1min}, sleep_), result));
     ASSERT_TRUE(loop_.run_until([&] { return has_begun_ || job.has_ended(); }));
     server_.command({"DEL", "lock:b"});
-    EXPECT_TRUE(mentions(thrown_by<LeaseLost>([&] { loop_.join(job); }).what(), "lock:b") ||
-                stood_still(300ms));
+    EXPECT_TRUE(mentions(thrown_by<LeaseLost>([&] { loop_.join(job); }).what(), "lock:b"))
+        << repeat_if_stalled(300ms);
     EXPECT_TRUE(becomes_empty());
 }
 

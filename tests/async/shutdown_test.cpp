@@ -30,7 +30,7 @@ using OnBool = std::function<void(std::error_code, bool)>;
 
 /// The code that a future throws.
 [[nodiscard]] std::error_code failure_of(auto future) {
-    if (future.wait_for(in_the_end.now()) != std::future_status::ready)
+    if (future.wait_for(in_the_end.time()) != std::future_status::ready)
         return make_error_code(std::errc::timed_out);
     // A shared future keeps the exception until it is read. ThreadSanitizer cannot see the exception's own count.
     const auto shared = future.share();
@@ -121,7 +121,7 @@ TEST_F(AsyncShutdown, ends_with_the_lease_of_a_holder_that_never_lets_go) {
     const TimePoint lease_end = guard.valid_until();
     EXPECT_TRUE(loop_.await(locks_.shutdown()));
     EXPECT_GE(SteadyClock::now(), lease_end);
-    EXPECT_LE(SteadyClock::now(), lease_end + slack);
+    EXPECT_LE(SteadyClock::now() - lease_end, slack);
     EXPECT_FALSE(is_taken());
     EXPECT_TRUE(loop_.runs_dry());
 }
@@ -161,7 +161,7 @@ TEST_F(AsyncShutdown, is_true_beside_a_guard_whose_key_another_has_taken) {
         loop_.await(locks_.lock("k", {.ttl = 3s, .wait_timeout = 10s, .lock_delay = 5min}));
     occupy();
     ASSERT_TRUE(observes(Event::Kind::lost));
-    EXPECT_TRUE(loop_.await(locks_.shutdown()) || stood_still(1s));
+    EXPECT_TRUE(loop_.await(locks_.shutdown())) << repeat_if_stalled(1s);
     EXPECT_TRUE(is_taken());
 }
 

@@ -32,13 +32,11 @@ TEST_F(AsyncWaiting, shares_the_queue_with_blocking_clients) {
     ASSERT_TRUE(queue_reaches(3));
 
     EXPECT_TRUE(blocking_.release(held_));
-    const bool is_first = loop_.ends(first);
-    if (hand_off::may_have_missed_a_turn()) return;
-    ASSERT_TRUE(is_first);
+    ASSERT_TRUE(loop_.ends(first)) << repeat_if_stalled(hand_off::missed_turn);
     EXPECT_TRUE(loop_.await(first.value->release()));
     ASSERT_TRUE(loop_.run_until([&] { return second[0].has_got_it() || third.has_ended(); }));
-    if (hand_off::may_have_missed_a_turn()) return;
-    EXPECT_FALSE(third.has_ended());
+    ASSERT_FALSE(second[0].has_got_it() && third.has_ended()) << "two holders";
+    ASSERT_FALSE(third.has_ended()) << repeat_if_stalled(hand_off::missed_turn);
     second[0].let_go();
     ASSERT_TRUE(loop_.ends(third));
     EXPECT_TRUE(loop_.await(third.value->release()));
@@ -115,7 +113,7 @@ TEST_F(AsyncWaiting, serves_a_thousand_coroutines_in_their_order) {
     report("1000 turns", time_of([&] { EXPECT_TRUE(loop_.runs_dry(2min)); }));
     for (const Job& each : jobs) loop_.join(each);
     EXPECT_EQ(served.size(), std::size_t{count});
-    EXPECT_TRUE(hand_off::are_in_order(served));
+    EXPECT_TRUE(std::ranges::is_sorted(served)) << repeat_if_stalled(hand_off::overdue_poll);
     EXPECT_LT(server_.executed("set") + server_.executed("evalsha"), std::size_t{6 * count});
     EXPECT_EQ(keys_on(server_), 0);
 }

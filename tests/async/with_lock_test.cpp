@@ -211,11 +211,11 @@ TEST_F(WithLock, cancelled_in_the_release_keeps_the_result_of_the_work) {
     Answer<bool, std::exception_ptr> answer;
     locks_.try_with_lock("k", {}, work, answer.cancellable());
     ASSERT_TRUE(loop_.run_until([&] { return runs_ == 1; }));
-    loop_.run_for(50ms);
+    loop_.run_ready();  // ends the work
     answer.signal.emit(Cancellation::terminal);
     server_.resume();
     ASSERT_TRUE(loop_.ends(answer));
-    EXPECT_TRUE(answer.value == true || stood_still(25ms));
+    EXPECT_EQ(answer.value, true);
     EXPECT_FALSE(is_taken());
 }
 

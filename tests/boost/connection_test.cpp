@@ -139,7 +139,7 @@ TEST_F(BoostRedisCommands, never_sends_a_command_that_timed_out_without_a_server
     const TimePoint begun = SteadyClock::now();
     expect_fault(execute({"INCR", "n"}, 100ms), not_sent, Errc::not_sent_in_time);
     EXPECT_GE(SteadyClock::now() - begun, 99ms);
-    EXPECT_LT(SteadyClock::now() - begun, Bound(100ms, slack));
+    EXPECT_LT(SteadyClock::now() - begun, 100ms + slack);
     relay.accept();
     EXPECT_EQ(execute({"EXISTS", "n"}).reply().integer(), 0);
 }
@@ -165,7 +165,7 @@ TEST_F(BoostRedisCommands, a_timeout_disturbs_no_request_of_the_application) {
     shared->async_exec(request, before, count);
     const TimePoint begun = SteadyClock::now();
     expect_fault(execute({"ECHO", "late"}, 1s), maybe_executed, Errc::no_answer);
-    EXPECT_LT(SteadyClock::now() - begun, Bound(1s, slack));
+    EXPECT_LT(SteadyClock::now() - begun, 1s + slack);
     shared->async_exec(request, after, count);
     const Awaited next = send(command_of({"ECHO", "next"}));
     server.resume();

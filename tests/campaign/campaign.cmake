@@ -1,6 +1,7 @@
 # The mutual-exclusion campaign: one test for each class of faults.
 kunci_add_test_program(kunci_campaign campaign/campaign.cpp)
 kunci_needs(kunci_campaign KUNCI_WALL_CLOCK_SHIM kunci_wall_clock_shim)
+kunci_repeat_after_stall(kunci_campaign)
 
 # Under a sanitizer what counts is that everything runs once; each class by itself is for the rules of a lock.
 if(KUNCI_SANITIZE)

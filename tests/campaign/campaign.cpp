@@ -42,7 +42,8 @@ that client and server have seen of the token in question, and how to run the sa
 prints a table.
 
 A run that has seen too little to prove anything is followed by one that is twice as long. Every run must keep the
-rules. If none has proved anything after four minutes, the campaign fails.
+rules. If none has proved anything after four minutes, the campaign fails. If only time limits were broken, and stalls
+of the machine can explain that, the exit code is 75. ctest then runs the campaign again.
 
 With --release 27c95ef, c5b4313, ab1d898 or 9e9e210, every second process runs that release of kunci instead of this
 tree. That needs the target kunci_released_workers, built with g++ and without a sanitizer, in a clone that has the
@@ -287,12 +288,32 @@ void print(const std::vector<Violation>& violations, const History& history) {
     if (violations.size() > most) std::cout << "  and " << violations.size() - most << " more\n";
 }
 
-/// The machine as a whole, as far as this process has seen it.
-void note_stalls_of_the_machine(History& history) {
+constexpr Duration loss_delay = std::chrono::milliseconds{20};
+
+Checker checker_of(const History& history, const Tokens& tokens) {
+    return Checker{history, tokens, (loss_delay + test::slack).time().count()};
+}
+
+/// Whether the rules are kept if their time limits leave out the stalls of the machine. Those never move a rule of
+/// exclusion or fencing.
+bool is_sound_but_for_stalls(History history, TimePoint begun) {
     const auto instant = [](TimePoint at) { return at.time_since_epoch().count(); };
     for (const auto& each : test::stall_meter.stalls()) {
         history.pauses.push_back({every_process, instant(each.from), instant(each.to)});
     }
+    history.longest_stall += test::stall_meter.longest_since(begun).count();
+    const Tokens tokens = tokens_of(history);
+    return checker_of(history, tokens).check().empty();
+}
+
+/// The command that runs this campaign.
+std::string command_of(const Settings& settings, const FaultClass& faults) {
+    return "kunci_campaign --class " + std::string{faults.name} + " --servers " +
+           std::to_string(settings.servers) + " --seconds " + std::to_string(settings.time.count()) +
+           " --seed " + std::to_string(settings.seed) +
+           (settings.acknowledged_by > 0 ? " --acknowledged-by " + std::to_string(settings.acknowledged_by)
+                                         : "") +
+           (settings.release ? " --release " + *settings.release : "");
 }
 
 /// The program that is a worker of that release.
@@ -303,24 +324,26 @@ std::string worker_of(const std::string& release) {
                                 "' is built. A tarball or a shallow clone lacks its headers; see --help");
 }
 
-enum class Verdict { proved, unproved, broken };
+/// From the best to the worst.
+enum class Verdict { proved, late_after_stall, unproved, broken };
 
 Verdict run(const Settings& settings, const FaultClass& faults, const std::string& program) {
     Scale scale = faults.scale_for(settings.seed);
     scale.servers = settings.servers;
     scale.acknowledged_by = settings.acknowledged_by;
+    const TimePoint begun = SteadyClock::now();
     World world{{program, settings.release ? worker_of(*settings.release) : ""}, scale, settings.seed};
     auto injected = disturb(world, faults, settings.time, settings.seed);
     world.settle();
     History history = world.history();
     history.faults = std::move(injected);
     history.replies_lost = faults.replies_lost;
-    history.longest_stall = Duration{longest_stall_in(history) + test::slack.now()}.count();
-    note_stalls_of_the_machine(history);
-    constexpr Duration loss_delay = std::chrono::milliseconds{20} + test::slack.fixed();
+    history.longest_stall = (longest_stall_in(history) + test::slack).time().count();
     const Tokens tokens = tokens_of(history);
-    Checker checker{history, tokens, loss_delay.count()};
+    Checker checker = checker_of(history, tokens);
     auto violations = checker.check();
+    const std::size_t due_to_stalls =
+        !violations.empty() && is_sound_but_for_stalls(history, begun) ? violations.size() : 0;
     judge_second_rounds(settings, faults, history, violations);
     Gaps gaps;
     if (history.tenures.size() < 20) gaps.emplace_back("hardly a lock was acquired");
@@ -340,25 +363,26 @@ Verdict run(const Settings& settings, const FaultClass& faults, const std::strin
     print(violations, history);
     if (!violations.empty()) {
         print_released(world.released());
-        std::cout << "  again: kunci_campaign --class " << faults.name << " --servers " << settings.servers
-                  << " --seconds " << settings.time.count() << " --seed " << settings.seed
-                  << (scale.sentinels ? " --acknowledged-by " + std::to_string(scale.acknowledged_by) : "")
-                  << (settings.release ? " --release " + *settings.release : "") << '\n';
-        return Verdict::broken;
+        std::cout << "  again: " << command_of(settings, faults) << '\n';
+        if (violations.size() > due_to_stalls) return Verdict::broken;
+        std::cout << "  Stalls of the machine can explain each of these.\n";
+        test::note_repetition(command_of(settings, faults), violations.front().rule + " [after a stall]");
+        return Verdict::late_after_stall;
     }
     for (const std::string& each : gaps) std::cerr << faults.name << ": nothing is proved: " << each << '\n';
     return gaps.empty() ? Verdict::proved : Verdict::unproved;
 }
 
-/// Returns whether the rules were put to the test, and kept. A slow machine needs longer for the former.
-bool prove(Settings settings, const FaultClass& faults, const std::string& program) {
+/// Runs until the rules were put to the test. A slow machine needs longer for that.
+Verdict prove(Settings settings, const FaultClass& faults, const std::string& program) {
     const TimePoint last_start = SteadyClock::now() + std::chrono::minutes{4};
     Verdict verdict = run(settings, faults, program);
     while (verdict == Verdict::unproved && SteadyClock::now() < last_start) {
+        test::note_repetition(command_of(settings, faults), "too short to prove anything");
         settings.time = std::max(2 * settings.time, std::chrono::seconds{1});
         verdict = run(settings, faults, program);
     }
-    return verdict == Verdict::proved;
+    return verdict;
 }
 
 int main_of(std::vector<std::string> arguments) {
@@ -378,9 +402,10 @@ int main_of(std::vector<std::string> arguments) {
                      "violations |\n"
                      "|---|---|---|---|---|---|---|---|\n";
     }
-    bool sound = true;
-    for (const auto* faults : settings.classes) sound = prove(settings, *faults, program) && sound;
-    return sound ? EXIT_SUCCESS : EXIT_FAILURE;
+    Verdict worst = Verdict::proved;
+    for (const auto* faults : settings.classes) worst = std::max(worst, prove(settings, *faults, program));
+    if (worst == Verdict::late_after_stall) return test::failed_after_stall;
+    return worst == Verdict::proved ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
 }  // namespace

@@ -36,7 +36,7 @@ void expect_no_overlap_after_break(const std::string& urls, const Arguments& opt
                  {.url = urls}};
     EXPECT_EQ(kunci_on(urls, {"break", "k", "--yes"}).exit_code, 0);
     EXPECT_EQ(next.exit_code(), 0) << next.err();
-    EXPECT_TRUE(next.out() == "alone\n" || stood_still(200ms)) << next.out();
+    EXPECT_EQ(next.out(), "alone\n") << repeat_if_stalled(200ms);
     EXPECT_EQ(first.exit_code(), 74);
 }
 
@@ -64,7 +64,7 @@ TEST(Heartbeat, can_be_switched_off) {
     const std::size_t before = scripts();
     const Program with = start(usual.url(), "k");
     ASSERT_TRUE(has_refreshed(usual, 2));
-    EXPECT_TRUE(scripts() == before || stood_still(3s));
+    EXPECT_EQ(scripts(), before) << repeat_if_stalled(3s);
 }
 
 TEST(Heartbeat, gives_the_job_more_time_when_the_server_falls_silent) {
@@ -75,7 +75,7 @@ TEST(Heartbeat, gives_the_job_more_time_when_the_server_falls_silent) {
     ASSERT_TRUE(has_refreshed(server, 1));
     server.pause();
     EXPECT_TRUE(poll_until([&] { return contains(program.err(), "being ended"); }, 30s));
-    EXPECT_TRUE(SteadyClock::now() - begun > 3500ms || stood_still(500ms));
+    EXPECT_GT(SteadyClock::now() - begun, 3500ms) << repeat_if_stalled(500ms);
     server.resume();
     EXPECT_EQ(program.exit_code(), 74);
 }

@@ -33,20 +33,22 @@ const std::string some_token(32, 'a');
     return poll_until([&] { return server.command({"GET", "lock:k"}).text() == "released"; }, 10s);
 }
 
-/// True if a test may have missed the time for which the lock was taken.
-[[nodiscard]] bool was_stalled() {
-    return stood_still(time_to_notice / 2);
-}
+/// In a stall of this length, a test can miss the time for which a break takes the lock.
+constexpr auto missed_notice = time_to_notice / 2;
 
 class Notice : public ::testing::Test {
   protected:
     [[nodiscard]] bool is_free() const { return server_.command({"EXISTS", "lock:k"}).integer() == 0; }
     [[nodiscard]] bool has_waiter() { return locks_.holders("k").waiters.value_or(0) > 0; }
 
-    /// Whether a try is refused, and not with an error.
-    [[nodiscard]] bool is_refused(const LockOptions& options) {
+    /// A try must be refused, and not with an error.
+    void expect_refused(const LockOptions& options, TimePoint before_break) {
         std::error_code error;
-        return !locks_.try_lock("k", options, error) && (!error || error == Errc::lock_held);
+        const bool is_granted = locks_.try_lock("k", options, error).has_value();
+        EXPECT_FALSE(is_granted && SteadyClock::now() - before_break < time_to_notice)
+            << "granted during the notice";
+        EXPECT_FALSE(is_granted) << repeat_if_stalled(missed_notice);
+        EXPECT_TRUE(!error || error == Errc::lock_held) << error.message();
     }
 
     const RedisServer server_;
@@ -57,9 +59,9 @@ TEST_F(Notice, keeps_others_out_and_is_over_when_break_returns) {
     const LockToken token = locks_.acquire("k", {.ttl = 1h});
     const TimePoint begun = SteadyClock::now();
     Program breaker{server_, break_k};
-    ASSERT_TRUE(is_given_notice(server_) || was_stalled());
+    ASSERT_TRUE(is_given_notice(server_)) << repeat_if_stalled(missed_notice);
     EXPECT_FALSE(locks_.refresh(token, 1h));
-    EXPECT_TRUE(is_refused({}) || was_stalled());
+    expect_refused({}, begun);
     EXPECT_EQ(breaker.exit_code(), 0);
     EXPECT_TRUE(is_free());
     EXPECT_GE(SteadyClock::now() - begun, time_to_notice);
@@ -71,7 +73,7 @@ TEST_F(Notice, keeps_others_out_and_is_over_when_break_returns) {
 TEST_F(Notice, ends_by_itself_if_break_is_killed) {
     server_.command({"SET", "lock:k", some_token});  // without an expiry
     Program breaker{server_, break_k};
-    ASSERT_TRUE(is_given_notice(server_) || was_stalled());
+    ASSERT_TRUE(is_given_notice(server_)) << repeat_if_stalled(missed_notice);
     breaker.process().kill();
     EXPECT_TRUE(poll_until([&] { return is_free(); }, 10s));
 }
@@ -80,7 +82,7 @@ TEST_F(Notice, is_not_cut_short_by_a_second_break) {
     static_cast<void>(locks_.acquire("k", {.ttl = 1h}));
     const TimePoint begun = SteadyClock::now();
     const Program first{server_, break_k};
-    ASSERT_TRUE(is_given_notice(server_) || was_stalled());
+    ASSERT_TRUE(is_given_notice(server_)) << repeat_if_stalled(missed_notice);
     static_cast<void>(Program{server_, break_k}.exit_code());  // 1, if the first has been faster
     EXPECT_TRUE(is_free());
     EXPECT_GE(SteadyClock::now() - begun, time_to_notice);
@@ -106,12 +108,13 @@ TEST_F(Notice, tells_readers_and_the_holders_of_a_semaphore_and_refuses_new_ones
     ASSERT_TRUE(poll_until([&] { return has_waiter(); }, 60s));
     const TimePoint begun = SteadyClock::now();
     Program breaker{server_, break_k};
-    ASSERT_TRUE(is_given_notice(server_) || was_stalled());
+    ASSERT_TRUE(is_given_notice(server_)) << repeat_if_stalled(missed_notice);
     EXPECT_FALSE(locks_.refresh(reader, 1h));
     EXPECT_FALSE(locks_.refresh(worker, 1h));
     EXPECT_FALSE(locks_.release(reader));
-    EXPECT_TRUE((is_refused({.shared = true}) && is_refused({.limit = 5}) && is_refused({})) ||
-                was_stalled());
+    expect_refused({.shared = true}, begun);
+    expect_refused({.limit = 5}, begun);
+    expect_refused({}, begun);
     static_cast<void>(waiter.line("running"));
     EXPECT_GE(SteadyClock::now() - begun, time_to_notice);
     EXPECT_EQ(waiter.err(), "");
@@ -122,7 +125,7 @@ TEST_F(Notice, is_given_by_a_server_that_is_out_of_memory) {
     const LockToken token = locks_.acquire("k", {.ttl = 1h});
     server_.command({"CONFIG", "SET", "maxmemory", "1"});
     Program breaker{server_, break_k};
-    ASSERT_TRUE(is_given_notice(server_) || was_stalled());
+    ASSERT_TRUE(is_given_notice(server_)) << repeat_if_stalled(missed_notice);
     EXPECT_FALSE(locks_.refresh(token, 1h));
     EXPECT_EQ(breaker.exit_code(), 0);
     EXPECT_TRUE(is_free());
@@ -145,7 +148,7 @@ TEST_F(Notice, does_not_prolong_a_key_that_ends_sooner) {
     ASSERT_TRUE(poll_until([&] { return contains(breaker.err(), "Break it?"); }, 60s));
     server_.command({"PEXPIRE", "lock:k", "900"});
     terminal.type("y\n");
-    ASSERT_TRUE(is_given_notice(server_) || was_stalled());
+    ASSERT_TRUE(is_given_notice(server_)) << repeat_if_stalled(missed_notice);
     EXPECT_LE(server_.command({"PTTL", "lock:k"}).integer(), 901);
     EXPECT_EQ(breaker.exit_code(), 0);
     EXPECT_TRUE(is_free());
@@ -169,7 +172,8 @@ TEST(NoticeOnSeveralServers, also_takes_those_that_lack_the_key) {
     servers[0].command({"SET", "lock:k", some_token, "EX", "600"});
     servers[1].kill();
     Program breaker{break_k, {.url = servers.urls()}};
-    EXPECT_TRUE((is_given_notice(servers[0]) && is_given_notice(servers[2])) || was_stalled());
+    EXPECT_TRUE(is_given_notice(servers[0]) && is_given_notice(servers[2]))
+        << repeat_if_stalled(missed_notice);
     EXPECT_EQ(breaker.exit_code(), 0);
     EXPECT_EQ(servers[0].cli({"DBSIZE"}) + servers[2].cli({"DBSIZE"}), "00");
 }

@@ -180,7 +180,7 @@ TEST(Supervision, ends_the_command_before_the_next_one_can_start) {
     server.pause();
     const long long paused = milliseconds_now();
     const long long asked = std::stoll(first.line("asked "));
-    EXPECT_LE(asked - paused, 3000 + kunci::test::slack.now().count());
+    EXPECT_LE(std::chrono::milliseconds{asked - paused}, 3s + slack);
     EXPECT_EQ(first.exit_code(), 74);
     Program second{server, script("date +\"started %s%3N\"", options)};
     server.resume();
@@ -204,7 +204,7 @@ TEST(Supervision, kills_a_command_that_does_not_want_to_end) {
         if (!line.starts_with("kunci")) last = std::stoll(line);
     }
     EXPECT_GT(last, 0);
-    EXPECT_LE(last - paused, 1000 + kunci::test::slack.now().count());
+    EXPECT_LE(std::chrono::milliseconds{last - paused}, 1s + slack);
 }
 
 TEST(Supervision, keeps_the_lock_through_short_outages) {

@@ -54,7 +54,7 @@ TEST_F(BurstOfCancellations, leaves_no_key_for_longer_than_two_operation_timeout
     EXPECT_TRUE(poll_until([&] { return server_.command({"DBSIZE"}).integer() == 0; },
                            2 * operation_timeout + slack));
     // Answers that lie unread for 250 ms count as a silence, and a few stalls in a row add up to that.
-    EXPECT_TRUE(relay_.accepted() == connections || stood_still(100ms)) << relay_.accepted();
+    EXPECT_EQ(relay_.accepted(), connections) << repeat_if_stalled(100ms);
 }
 
 }  // namespace

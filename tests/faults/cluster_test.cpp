@@ -114,7 +114,7 @@ TEST(ClusterFaults, failover_by_hand_and_resharding_go_unnoticed) {
     expect_unnoticed(plain.finish());
     expect_unnoticed(fenced.finish());
     const TimePoint before = held.valid_until();
-    EXPECT_TRUE(poll_until([&] { return held.valid_until() > before; }, 3s + slack) || stood_still(1s));
+    EXPECT_TRUE(poll_until([&] { return held.valid_until() > before; }, 3s + slack)) << repeat_if_stalled(1s);
 }
 
 TEST(ClusterFaults, killed_master_is_waited_through_and_its_return_changes_nothing) {

@@ -51,11 +51,11 @@ void expect_foreign_host_outvoted(const Cluster& ours, const ClusterNode& foreig
     const int first = ours.first().port();
     const LockGuard guard =
         client(Cluster::url_of({foreign.port(), first, ours.second().port()})).lock("a", lasting);
-    EXPECT_TRUE(has(ours, guard) || stood_still(100ms));
+    EXPECT_TRUE(has(ours, guard)) << repeat_if_stalled(100ms);
 
     HiredisConnection torn{Cluster::url_of({foreign.port(), first})};
     const Outcome outcome = run(torn, {"PING"});
-    EXPECT_TRUE(is_not_sent(outcome, Errc::witnesses_disagree) || stood_still(100ms)) << text(outcome);
+    EXPECT_TRUE(is_not_sent(outcome, Errc::witnesses_disagree)) << repeat_if_stalled(100ms) << text(outcome);
 }
 
 void expect_half_set_up_host_skipped(const Cluster& ours) {

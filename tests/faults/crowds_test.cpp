@@ -91,10 +91,10 @@ TEST_P(WaitersOfOneClient, do_not_starve_the_holder_among_them_and_each_gets_its
         return observer.count(Kind::refreshed) >= 5 && observer.count(Kind::waiting) >= waiters;
     };
     EXPECT_TRUE(poll_until([&] { return held_for_long() || !guard.held(); }, 30s));
-    EXPECT_TRUE(guard.held() || stood_still(1s)) << observer.count(Kind::refreshed) << " refreshes";
+    EXPECT_TRUE(guard.held()) << repeat_if_stalled(1s) << observer.count(Kind::refreshed) << " refreshes";
     relay.heal();  // what follows is about turns, and not about how long they take
     std::error_code error;
-    EXPECT_TRUE(guard.release(error) || stood_still(1s)) << error.message();
+    EXPECT_TRUE(guard.release(error)) << repeat_if_stalled(1s) << error.message();
     crowd.await_all();
     EXPECT_EQ(turns, waiters);
 }
@@ -133,7 +133,7 @@ TEST(Crowds, that_wait_ask_the_server_as_often_as_there_are_keys) {
     const double each_second =
         static_cast<double>(relay.requests() - before) / std::chrono::duration<double>{took}.count();
     EXPECT_LE(each_second, 6.0 * keys);
-    EXPECT_TRUE(observer.count(Kind::lost) == 0 || stood_still(1s));
+    EXPECT_EQ(observer.count(Kind::lost), 0U) << repeat_if_stalled(1s);
 }
 
 // StackExchange/StackExchange.Redis#1860
@@ -177,7 +177,7 @@ TEST(Crowds, get_the_lock_one_after_the_other_without_a_pause) {
         ASSERT_TRUE(poll_until([&] { return taken() >= turns; }, 10s)) << taken() << " turns";
         // One round trip to release it and one to take it; the least, since a busy machine may delay any of them.
         const std::lock_guard lock{mutex};
-        EXPECT_LT(std::ranges::min(pauses), 3 * round_trip + standstill);
+        EXPECT_LT(std::ranges::min(pauses), Bound{3 * round_trip});
     }
 }
 
@@ -206,7 +206,7 @@ TEST(Crowds, of_guards_far_from_the_server_are_all_kept_alive) {
     const auto kept = [&](const auto& guard) { return guard && guard->valid_until() >= later; };
     EXPECT_TRUE(
         poll_until([&] { return std::ranges::all_of(guards, kept) || observer.count(Kind::lost) > 0; }, 20s));
-    EXPECT_TRUE(observer.count(Kind::lost) == 0 || stood_still(1s));
+    EXPECT_EQ(observer.count(Kind::lost), 0U) << repeat_if_stalled(1s);
     relay.heal();  // they are released one after the other
 }
 
@@ -228,8 +228,8 @@ TEST(Crowds, that_come_in_a_burst_do_not_wait_for_each_other) {
                           });
                       }};
         crowd.await_all();
-        EXPECT_TRUE(std::ranges::all_of(errors, [](const auto& error) { return !error; }) ||
-                    stood_still(500ms));
+        EXPECT_TRUE(std::ranges::all_of(errors, [](const auto& error) { return !error; }))
+            << repeat_if_stalled(500ms);
         EXPECT_LT(std::ranges::max(times), 5 * round_trip + slack);
         server.command({"FLUSHALL"});
     }
@@ -255,7 +255,7 @@ TEST(Crowds, lose_no_lock_by_one_call_that_hangs_on_a_silent_link) {
     EXPECT_TRUE(poll_until(
         [&] { return observer.count(Kind::refreshed) > refreshed + 3 || observer.count(Kind::lost) > 0; },
         20s));
-    EXPECT_TRUE(observer.count(Kind::lost) == 0 || stood_still(100ms));
+    EXPECT_EQ(observer.count(Kind::lost), 0U) << repeat_if_stalled(100ms);
 }
 
 // A refresh has a sixth of its TTL, and others have more time.
@@ -310,10 +310,10 @@ TEST(Crowds, hear_a_stop_request_at_once_whatever_they_wait_for) {
                                    }));
         server.resume();
         patient.join();
-        EXPECT_TRUE(!error || stood_still(1s)) << "nobody has called it off: " << error.message();
+        EXPECT_FALSE(error) << repeat_if_stalled(1s) << "nobody has called it off: " << error.message();
         for (const auto* key : {"lock:a", "lock:b"}) EXPECT_TRUE(gone(server, key, 10s)) << key;
     }
-    EXPECT_LT(least, 50ms + standstill);
+    EXPECT_LT(least, Bound{50ms});
 }
 
 }  // namespace

@@ -100,7 +100,7 @@ TEST(Durations, longer_refresh_by_another_process_outlives_the_guard) {
     ASSERT_TRUE(client(server).refresh(token, 1min));
     ASSERT_TRUE(await_refreshes(server, 2));
     holder.kill();
-    EXPECT_GE(SteadyClock::now() + pttl(server) + slack, token.valid_until());
+    EXPECT_LE(token.valid_until() - (SteadyClock::now() + pttl(server)), slack);
 }
 
 // The refresh finds an hour left, so it writes nothing that the guard could see.
@@ -114,7 +114,7 @@ TEST(Durations, longer_refresh_holds_though_the_servers_wall_clock_was_set_back_
     ASSERT_TRUE(client(server).refresh(token, 1min));
     ASSERT_TRUE(await_refreshes(server, 2));
     EXPECT_GE(token.valid_until(), SteadyClock::now() + 30s);
-    EXPECT_GE(SteadyClock::now() + pttl(server) + slack, token.valid_until());
+    EXPECT_LE(token.valid_until() - (SteadyClock::now() + pttl(server)), slack);
 }
 
 // sibson/redbeat#218

@@ -121,7 +121,7 @@ TEST_F(Failover, by_hand_moves_all_clients_though_the_old_master_still_works) {
     const Switch change = switch_by_hand();
 
     EXPECT_TRUE(poll_until([&] { return lock_clients_of(old_) == 0; }, promptly));
-    EXPECT_TRUE(is_master(old_) || stood_still(5s));
+    EXPECT_TRUE(is_master(old_)) << repeat_if_stalled(5s);
     expect_followed(idle, change);
     const Seen seen = load.finish(change);
     expect_followed(seen);
@@ -176,7 +176,7 @@ TEST_F(Failover, is_not_undone_by_a_sentinel_that_lags_behind) {
     expect_followed(load.finish(change));
     EXPECT_EQ(lock_clients_of(old_), 0U);
     EXPECT_EQ(lagging.master_port(SentinelGroup::name), old_.port());
-    EXPECT_TRUE(is_master(old_) || stood_still(2s));
+    EXPECT_TRUE(is_master(old_)) << repeat_if_stalled(2s);
 }
 
 TEST_F(Failover, needs_no_sentinel_while_the_master_lives_and_is_followed_when_they_are_back) {
@@ -185,8 +185,8 @@ TEST_F(Failover, needs_no_sentinel_while_the_master_lives_and_is_followed_when_t
     const auto guard = idle.locks.lock("refreshed", {.ttl = 3s});
     for (std::size_t i = 0; i < SentinelGroup::size; ++i) group_.sentinel(i).kill();
     const TimePoint before = guard.valid_until();
-    EXPECT_TRUE(poll_until([&] { return guard.valid_until() > before + 1500ms; }, 3s + slack) ||
-                stood_still(1s));
+    EXPECT_TRUE(poll_until([&] { return guard.valid_until() > before + 1500ms; }, 3s + slack))
+        << repeat_if_stalled(1s);
     EXPECT_TRUE(has(old_, idle.locks.lock("new")));
     EXPECT_TRUE(idle.missing.guard().held());
 

@@ -139,7 +139,7 @@ TEST(Fencing, counter_outlives_the_lock_by_the_retention_of_its_client) {
         server.command({"DEL", counter});
         const auto guard = locks.lock("k", {.ttl = 10s, .fencing = true, .shared = shared});
         const std::chrono::milliseconds life{server.command({"PTTL", counter}).integer()};
-        EXPECT_GT(life, 70s - slack);
+        EXPECT_LT(70s - life, slack);
         EXPECT_LE(life, 70s);
     }
 }

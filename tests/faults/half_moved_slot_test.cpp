@@ -72,7 +72,8 @@ TEST_F(HalfMovedSlot, lets_plain_locks_be_taken_refreshed_and_released_wherever_
     }
     for (const LockGuard* each : {&stays, &moves}) {
         const TimePoint before = each->valid_until();
-        EXPECT_TRUE(poll_until([&] { return each->valid_until() > before; }, 3s + slack) || stood_still(1s));
+        EXPECT_TRUE(poll_until([&] { return each->valid_until() > before; }, 3s + slack))
+            << repeat_if_stalled(1s);
     }
     EXPECT_EQ(cluster_.errors("MOVED"), 0U) << "ASK must not change the table";
 }

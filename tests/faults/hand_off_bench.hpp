@@ -3,12 +3,13 @@
 #include "support/locks_on_redis.hpp"
 #include "support/queue_reaches.hpp"
 
+#include <gtest/gtest.h>
+
 #include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <deque>
-#include <functional>
 #include <optional>
 #include <stdexcept>
 #include <stop_token>
@@ -34,21 +35,11 @@ inline const LockOptions sleepy{.ttl = 5min, .wait_timeout = 10min, .retry_inter
 /// A waiter with the default `retry_interval`.
 inline const LockOptions polling{.ttl = 5min, .wait_timeout = 10min};
 
-/// Whether a waiter may have missed its turn because the machine stood still. A reservation lasts 1 s.
-[[nodiscard]] inline bool may_have_missed_a_turn() {
-    return stood_still(500ms);
-}
-
-/// Whether the waiters of one client had their `turns` in order. The next one polls for a waiter whose poll is overdue,
-/// and may overtake it. So each time that this process has stood still excuses one step back.
-template <typename Turns, typename TurnOf = std::identity>
-[[nodiscard]] bool are_in_order(const Turns& turns, TurnOf turn_of = {}) {
-    std::size_t steps_back = 0;
-    for (auto at = turns.begin();
-         (at = std::ranges::is_sorted_until(at, turns.end(), {}, turn_of)) != turns.end();)
-        ++steps_back;
-    return steps_back <= StallMeter::instance().stalls().size();
-}
+/// In a stall of this length, a waiter can miss its turn. A reservation lasts 1 s.
+inline constexpr auto missed_turn = 500ms;
+/// In a stall of this length, the poll of a waiter can become overdue. The next waiter of the same client then polls,
+/// and may overtake it.
+inline constexpr auto overdue_poll = 10ms;
 
 [[nodiscard]] inline Names texts_of(const Reply& reply) {
     Names texts;
@@ -166,9 +157,10 @@ class Queued {
                                    [](const Contender& each) { return each.ends() && each.has_released(); });
     }
     /// The same, and in the order in which they were added.
-    [[nodiscard]] bool are_served_in_order() {
-        return are_served() &&
-               (std::ranges::is_sorted(contenders_, {}, &Contender::turn) || may_have_missed_a_turn());
+    [[nodiscard]] ::testing::AssertionResult are_served_in_order() {
+        if (!are_served()) return ::testing::AssertionFailure() << "a waiter was not served";
+        if (std::ranges::is_sorted(contenders_, {}, &Contender::turn)) return ::testing::AssertionSuccess();
+        return ::testing::AssertionFailure() << repeat_if_stalled(missed_turn) << "a waiter was overtaken";
     }
 
   private:

@@ -73,8 +73,9 @@ TEST_F(HandOffFaults, first_waiter_follows_the_refreshes_and_takes_over_when_the
     const std::size_t before = first_link_.requests();
     const auto lived = time_of([] { let_pass(900ms); });
     const std::size_t polls = first_link_.requests() - before;
-    EXPECT_TRUE(polls <= static_cast<std::size_t>(lived / 450ms) || stood_still(100ms)) << polls;
-    EXPECT_TRUE(!waiters[0].has_got_it() || stood_still(300ms));
+    EXPECT_LE(polls, static_cast<std::size_t>(lived / 450ms)) << repeat_if_stalled(100ms);
+    EXPECT_FALSE(waiters[0].has_got_it() && holder.ask("held k") == "yes") << "two holders";
+    EXPECT_FALSE(waiters[0].has_got_it()) << repeat_if_stalled(300ms);
     holder.kill();
     EXPECT_LT(time_of([&] { EXPECT_TRUE(waiters[0].gets_it()); }), 900ms + slack);
     EXPECT_TRUE(waiters.are_served_in_order());
@@ -153,13 +154,10 @@ TEST_F(HandOffFaults, reserved_lock_keeps_out_clients_that_know_no_queue) {
     const std::string name = queue_on(server_).at(0);
     second_link_.hold(Way::to_client);
     EXPECT_TRUE(holder_.release(held_));
-    const std::string owner = owner_on(server_);
-    const std::string of_set = server_.cli({"SET", "lock:k", "foreign", "NX", "PX", "100"});
-    const bool old_has_got_it = old.try_lock("k").has_value();
-    if (may_have_missed_a_turn()) return;
-    EXPECT_EQ(owner, name);
-    EXPECT_EQ(of_set, "(nil)");
-    EXPECT_FALSE(old_has_got_it);
+    ASSERT_EQ(owner_on(server_), name) << repeat_if_stalled(missed_turn);
+    ASSERT_EQ(server_.cli({"SET", "lock:k", "foreign", "NX", "PX", "100"}), "(nil)")
+        << repeat_if_stalled(missed_turn);
+    ASSERT_FALSE(old.try_lock("k")) << repeat_if_stalled(missed_turn);
     second_link_.heal();
     EXPECT_TRUE(waiters.are_served());
 }
@@ -180,14 +178,14 @@ TEST_F(HandOffFaults, killed_waiters_are_skipped_at_once) {
         EXPECT_TRUE(holder_.release(held_));
         EXPECT_TRUE(waiters.are_served_in_order());
     });
-    EXPECT_LT(took, Bound{slack});  // a reservation for each of the dead would take 2 s
+    EXPECT_LT(took, slack);  // a reservation for each of the dead would take 2 s
     EXPECT_TRUE(becomes_empty(server_));
 }
 
 TEST_F(HandOffFaults, queue_of_a_killed_waiter_expires) {
     Actor doomed{server_.url()};
     doomed.tell("lock k 60000 1500");
-    if (!queue_reaches(server_, 1) && may_have_missed_a_turn()) return;
+    ASSERT_TRUE(queue_reaches(server_, 1)) << repeat_if_stalled(missed_turn);
     doomed.kill();
     EXPECT_GT(server_.executed("zadd"), 0U);
     EXPECT_TRUE(poll_until([&] { return server_.cli({"KEYS", "*"}) == "lock:k"; }, 1500ms + slack));
@@ -271,7 +269,7 @@ TEST_F(HandOffFaults, client_that_is_destroyed_leaves_the_queue_and_its_subscrip
     ASSERT_TRUE(queue_reaches(server_, 1));
     Queued waiters{server_, 1};
     first.give_up();
-    EXPECT_LT(time_of([&] { locks.reset(); }), Bound{slack});
+    EXPECT_LT(time_of([&] { locks.reset(); }), slack);
     EXPECT_TRUE(channels_reach(server_, 1));
     EXPECT_TRUE(queue_reaches(server_, 1));
     EXPECT_TRUE(holder_.release(held_));
@@ -287,7 +285,7 @@ TEST_F(HandOffFaults, client_is_destroyed_at_once_while_its_subscription_hangs) 
         waiter.give_up();
         locks.reset();
     });
-    EXPECT_LT(took, Bound{slack});
+    EXPECT_LT(took, slack);
     second_link_.heal();
     EXPECT_TRUE(poll_until([&] { return second_link_.open() == 0; }, in_the_end));
 }
@@ -303,7 +301,7 @@ TEST_F(HandOffFaults, release_before_the_subscription_stands_is_not_missed) {
     ASSERT_TRUE(poll_until([&] { return server_.executed("pttl") > 0; }, in_the_end));
     EXPECT_TRUE(holder_.release(held_));
     second_link_.heal();
-    EXPECT_LT(time_of([&] { EXPECT_TRUE(waiter.gets_it()); }), Bound{slack});
+    EXPECT_LT(time_of([&] { EXPECT_TRUE(waiter.gets_it()); }), slack);
 }
 
 TEST_F(HandOffFaults, waiter_polls_while_its_subscription_gets_no_answer) {

@@ -41,8 +41,9 @@ TEST_F(HandOffRedlock, serves_its_waiters_in_order_from_the_node_with_the_lowest
     EXPECT_TRUE(holder.release(held));
     EXPECT_TRUE(waiters.are_served_in_order());
     for (std::size_t i = 0; i < 3; ++i) EXPECT_TRUE(becomes_empty(nodes_[i])) << i;
-    if (stood_still(100ms)) return;  // the waiters leave a node that seems to hang
-    for (std::size_t i = 1; i < 3; ++i) EXPECT_EQ(nodes_[i].executed("subscribe"), 0U) << i;
+    // The waiters leave a node that seems to hang.
+    for (std::size_t i = 1; i < 3; ++i)
+        EXPECT_EQ(nodes_[i].executed("subscribe"), 0U) << repeat_if_stalled(100ms) << i;
 }
 
 TEST_F(HandOffRedlock, keeps_the_order_if_the_release_reaches_the_queue_before_the_other_nodes) {

@@ -45,10 +45,10 @@ TEST_F(HandOff, wakes_no_waiter_but_the_next_two) {
     const std::size_t before = server_.executed("evalsha");
     EXPECT_TRUE(holder_.release(held_));
     ASSERT_TRUE(waiters.are_served_in_order());
-    if (may_have_missed_a_turn()) return;
     // Each waiter polls when it becomes the first, claims, and releases.
     // One more command answers a message that its poll has overtaken.
-    EXPECT_LE(server_.executed("evalsha") - before, std::size_t{1 + 4 * count});
+    EXPECT_LE(server_.executed("evalsha") - before, std::size_t{1 + 4 * count})
+        << repeat_if_stalled(missed_turn);
 }
 
 TEST_F(HandOff, puts_a_holder_that_asks_again_behind_the_others) {
@@ -77,8 +77,8 @@ TEST_F(HandOff, puts_a_holder_that_asks_again_behind_the_others) {
         EXPECT_TRUE(holder_.release(held_));
         ASSERT_TRUE(poll_until([&] { return next == turns + count; }, in_the_end));
     }
-    if (may_have_missed_a_turn()) return;
-    for (std::size_t turn = 0; turn < turns; ++turn) EXPECT_EQ(served[turn], turn % count) << turn;
+    for (std::size_t turn = 0; turn < turns; ++turn)
+        ASSERT_EQ(served[turn], turn % count) << repeat_if_stalled(missed_turn) << turn;
 }
 
 // ionelmc/python-redis-lock#58
@@ -115,7 +115,6 @@ TEST_F(HandOff, gives_each_tenure_a_larger_fencing_token) {
     for (const LockOptions& options : {fenced, fenced, sleepy, fenced}) waiters.add(client(server_), options);
     EXPECT_TRUE(holder_.release(held_));
     ASSERT_TRUE(waiters.are_served_in_order());
-    if (may_have_missed_a_turn()) return;
     EXPECT_TRUE(FencingToken{} < waiters[0].fencing_token());
     EXPECT_TRUE(waiters[0].fencing_token() < waiters[1].fencing_token());
     EXPECT_TRUE(waiters[2].fencing_token() == FencingToken{});
@@ -143,10 +142,9 @@ TEST_F(HandOff, gives_a_client_one_turn_however_many_of_its_threads_wait) {
     EXPECT_TRUE(holder_.release(held_));
     ASSERT_TRUE(lone.are_served());
     for (const Contender& each : threads) ASSERT_TRUE(each.gets_it());
-    if (may_have_missed_a_turn()) return;
-    EXPECT_LT(threads[0].turn(), lone[0].turn());
-    EXPECT_LT(lone[0].turn(), threads[1].turn());
-    EXPECT_TRUE(are_in_order(threads, &Contender::turn));
+    EXPECT_LT(threads[0].turn(), lone[0].turn()) << repeat_if_stalled(missed_turn);
+    EXPECT_LT(lone[0].turn(), threads[1].turn()) << repeat_if_stalled(missed_turn);
+    EXPECT_TRUE(std::ranges::is_sorted(threads, {}, &Contender::turn)) << repeat_if_stalled(overdue_poll);
 }
 
 TEST_F(HandOff, passes_the_place_of_a_thread_that_gives_up_to_the_next_thread) {
@@ -161,7 +159,7 @@ TEST_F(HandOff, passes_the_place_of_a_thread_that_gives_up_to_the_next_thread) {
     first.give_up();
     EXPECT_EQ(queue_on(server_), before);
     EXPECT_TRUE(holder_.release(held_));
-    EXPECT_TRUE(second.gets_it() || may_have_missed_a_turn());
+    EXPECT_TRUE(second.gets_it()) << repeat_if_stalled(missed_turn);
 }
 
 TEST_F(HandOff, reaches_the_next_thread_of_a_client_whose_holder_lets_the_lock_expire) {
@@ -175,9 +173,9 @@ TEST_F(HandOff, reaches_the_next_thread_of_a_client_whose_holder_lets_the_lock_e
     ASSERT_TRUE(observer.await(Event::Kind::waiting, 2));
     EXPECT_TRUE(holder_.release(held_));
     ASSERT_TRUE(second.gets_it());
-    if (stood_still(100ms)) return;  // the first may have missed its short lease
+    ASSERT_TRUE(first.has_got_it()) << repeat_if_stalled(100ms) << "it has missed its short lease";
     first.let_go();
-    ASSERT_TRUE(first.has_got_it() && first.ends());
+    ASSERT_TRUE(first.ends());
     EXPECT_FALSE(first.has_released());
     EXPECT_EQ(server_.cli({"EXISTS", "lock:k"}), "1");
 }
@@ -189,9 +187,9 @@ TEST_F(HandOff, never_goes_to_a_waiter_whose_time_is_up) {
         waiters.emplace_back(clients.emplace_back(client(server_)), LockOptions{.wait_timeout = 700ms});
     }
     for (const Contender& each : waiters) ASSERT_TRUE(each.ends());
-    EXPECT_TRUE(server_.executed("zadd") > 0 || stood_still(200ms));
+    EXPECT_GT(server_.executed("zadd"), 0U) << repeat_if_stalled(200ms);
     EXPECT_TRUE(holder_.release(held_));
-    EXPECT_LT(time_of([&] { EXPECT_TRUE(holder_.lock("k", polling).held()); }), Bound{slack});
+    EXPECT_LT(time_of([&] { EXPECT_TRUE(holder_.lock("k", polling).held()); }), slack);
     EXPECT_TRUE(becomes_empty(server_));
 }
 
@@ -215,7 +213,7 @@ TEST_F(HandOff, has_one_subscription_for_all_locks_and_closes_it_after_the_last_
         EXPECT_TRUE(holder_.release(held));
         ASSERT_TRUE(waiter.gets_it());
     }
-    EXPECT_TRUE(server_.executed("subscribe") == 1 || may_have_missed_a_turn());
+    EXPECT_EQ(server_.executed("subscribe"), 1U) << repeat_if_stalled(missed_turn);
     EXPECT_TRUE(poll_until([&] { return channels_on(server_).empty(); }, 6s + slack));
     EXPECT_EQ(server_.cli({"KEYS", "*"}), "lock:k");
 
@@ -316,9 +314,8 @@ TEST_F(HandOff, goes_on_in_order_when_max_hold_ends_a_stuck_holder) {
     EXPECT_TRUE(waiters.are_served_in_order());
     taker.request_stop();
     taker.join();
-    if (stood_still(200ms)) return;  // it may have missed its short turn
-    ASSERT_TRUE(guard);
-    EXPECT_FALSE(guard->held());
+    ASSERT_TRUE(guard) << repeat_if_stalled(200ms) << "it has missed its short turn";
+    EXPECT_FALSE(guard->held()) << repeat_if_stalled(200ms) << "its turn came last";
 }
 
 /// Hands over one lock of each shape of name.

@@ -63,7 +63,7 @@ TEST(Heartbeat, leaves_the_events_of_regular_refreshes_at_their_times) {
     ASSERT_TRUE(poll_until([&] { return guard.valid_until() > first_end; }, 1050ms + slack));
     ASSERT_TRUE(observer.await(Event::Kind::refreshed));
     const Duration held_for = observer.seen().at(1).event.held_for;
-    EXPECT_TRUE(held_for > 1200ms || stood_still(100ms)) << "it is not the heartbeat";
+    EXPECT_GT(held_for, 1200ms) << repeat_if_stalled(100ms) << "it is not the heartbeat";
     EXPECT_LT(held_for, 1500ms + slack);
 }
 

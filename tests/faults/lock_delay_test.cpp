@@ -94,9 +94,9 @@ TEST_P(LockDelay, is_added_to_the_key_of_a_token_but_not_to_its_lease) {
 TEST_P(LockDelay, is_added_by_each_refresh_of_a_guard_whose_lease_follows_the_ttl) {
     LockGuard guard = locks_->lock("k", delayed(1500ms));
     for (int i = 0; i < 2; ++i) {
-        if (!is_refreshed(guard) && stood_still(300ms)) return;
+        ASSERT_TRUE(is_refreshed(guard)) << repeat_if_stalled(300ms);
         EXPECT_LE(guard.remaining(), 1500ms);
-        ASSERT_TRUE(guard.held() || stood_still(300ms));
+        ASSERT_TRUE(guard.held()) << repeat_if_stalled(300ms);
         expect_ttl(1h + 1500ms, guard.valid_until() - 1500ms);
     }
     static_cast<void>(guard.release());
@@ -178,7 +178,7 @@ TEST(LockDelayWithoutScripts, is_added_by_an_acquire_and_by_each_refresh) {
     EXPECT_TRUE(locks.refresh(token, options.ttl));
     EXPECT_EQ(refreshes, 1);
     const LockGuard guard = locks.lock("guard", options);
-    EXPECT_TRUE(poll_until([&] { return refreshes >= 3; }, in_the_end) || stood_still(300ms));
+    EXPECT_TRUE(poll_until([&] { return refreshes >= 3; }, in_the_end)) << repeat_if_stalled(300ms);
 }
 
 }  // namespace kunci::test::hand_off::delayed

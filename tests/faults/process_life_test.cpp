@@ -432,10 +432,10 @@ TEST(ProcessLife, descriptors_beyond_1023_are_as_good_as_any) {
     const ManyDescriptors many{1500};
     ASSERT_EQ(many.count(), 1500U);
     auto locks = client(server);
-    auto guard = locks.lock("k", {.ttl = 300ms, .wait_timeout = 10s});
-    let_pass(600ms);
-    EXPECT_TRUE(guard.held() || stood_still(100ms));
-    EXPECT_TRUE(guard.release() || stood_still(100ms));
+    auto guard = locks.lock("k");
+    const TimePoint first_end = guard.valid_until();
+    EXPECT_TRUE(poll_until([&] { return guard.valid_until() > first_end; }, 20s));
+    EXPECT_TRUE(guard.release());
 }
 
 TEST(ProcessLife, exhausted_descriptors_are_named_waited_out_and_lose_no_held_lock) {

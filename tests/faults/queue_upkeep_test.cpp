@@ -28,7 +28,7 @@ TEST(QueueUpkeep, most_polls_write_nothing) {
         writes += writes_on(server);
     });
     // The three keys get their longer life once.
-    EXPECT_TRUE(writes <= 3 + 1 + took.count() || stood_still(200ms)) << writes;
+    EXPECT_LE(writes, 3 + 1 + took.count()) << repeat_if_stalled(200ms);
     EXPECT_EQ(queue_on(server).size(), 1U);
 }
 

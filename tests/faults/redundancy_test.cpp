@@ -52,7 +52,7 @@ class Redundancy : public ::testing::Test {
 
 TEST_F(Redundancy, is_not_told_lost_while_all_servers_work) {
     for (int i = 0; i < 200; ++i) use_a_lock();
-    EXPECT_TRUE(observer_.count(Kind::server_missed) == 0 || stood_still(500ms));
+    EXPECT_EQ(observer_.count(Kind::server_missed), 0U) << repeat_if_stalled(500ms);
 }
 
 TEST_F(Redundancy, dead_server_is_told_once_and_then_back) {
@@ -62,8 +62,8 @@ TEST_F(Redundancy, dead_server_is_told_once_and_then_back) {
         << missed.detail;
     EXPECT_NE(missed.detail.find(address()), std::string::npos) << missed.detail;
     for (int i = 0; i < 200; ++i) use_a_lock();
-    EXPECT_TRUE(observer_.count(Kind::server_missed) == 1 || stood_still(500ms));
-    EXPECT_TRUE(observer_.count(Kind::server_back) == 0 || stood_still(500ms));
+    EXPECT_EQ(observer_.count(Kind::server_missed), 1U) << repeat_if_stalled(500ms);
+    EXPECT_EQ(observer_.count(Kind::server_back), 0U) << repeat_if_stalled(500ms);
     servers_[2].restart();
     EXPECT_FALSE(lock_until_told(Kind::server_back).event.error);
 }
@@ -79,7 +79,7 @@ TEST_F(Redundancy, server_that_refuses_writes_is_told_with_its_words) {
     {
         const OutOfMemory full{servers_[2]};
         const auto missed = lock_until_told(Kind::server_missed);
-        EXPECT_TRUE(missed.event.error == Errc::out_of_memory || stood_still(500ms)) << missed.detail;
+        EXPECT_EQ(missed.event.error, Errc::out_of_memory) << repeat_if_stalled(500ms) << missed.detail;
     }
     lock_until_told(Kind::server_back);
 }

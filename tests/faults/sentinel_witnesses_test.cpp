@@ -47,7 +47,8 @@ TEST(SentinelWitnesses, a_foreign_one_with_a_greater_epoch_moves_neither_a_runni
     address.cut();
     ASSERT_TRUE(poll_until([&] { return is_asked(foreign); }, patience));
     EXPECT_TRUE(has(ours, running.lock("later", lasting)));
-    EXPECT_TRUE(!client(url).try_lock("k") || stood_still(200ms));
+    // A new client waits only briefly for a second opinion.
+    EXPECT_TRUE(has(ours, client(url).lock("new", lasting))) << repeat_if_stalled(200ms);
     EXPECT_TRUE(guard.held());
 }
 
@@ -102,7 +103,7 @@ TEST(SentinelWitnesses, whose_address_of_the_master_leads_the_client_elsewhere_a
 
     const auto expect_lock_on_master = [&](const std::vector<int>& ports) {
         const LockGuard guard = client(SentinelGroup::url_of(ports)).lock("k", lasting);
-        EXPECT_TRUE(has(master, guard) || stood_still(200ms));
+        EXPECT_TRUE(has(master, guard)) << repeat_if_stalled(200ms);
     };
     expect_lock_on_master({odd.port(), second.port(), third.port()});
     expect_lock_on_master({second.port(), third.port(), odd.port()});
@@ -130,7 +131,7 @@ TEST(SentinelWitnesses, that_do_not_know_the_master_give_a_slower_one_its_time) 
     slow.delay(Relay::Way::to_client, 20ms, 20ms);
     HiredisConnection connection{SentinelGroup::url_of({ignorant.port(), slow.port()})};
     const Outcome outcome = run(connection, {"PING"});
-    EXPECT_TRUE(outcome.has_reply() || stood_still(100ms)) << text(outcome);
+    EXPECT_TRUE(outcome.has_reply()) << repeat_if_stalled(100ms) << text(outcome);
 }
 
 TEST(SentinelWitnesses, that_the_url_lacks_are_learned_and_tell_of_a_failover_when_its_own_is_gone) {

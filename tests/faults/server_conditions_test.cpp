@@ -316,7 +316,7 @@ TEST(ServerConditions, changed_password_is_told_at_once_without_a_storm_of_conne
     EXPECT_LT(took, slack) << "waiting cannot mend it";
     ASSERT_TRUE(observer.await(Kind::refresh_failed));
     ASSERT_TRUE(observer.await(Kind::lost));
-    EXPECT_LE(SteadyClock::now(), guard.valid_until() + slack);
+    EXPECT_LE(SteadyClock::now() - guard.valid_until(), slack);
     const std::chrono::duration<double> lasted = std::chrono::steady_clock::now() - start;
     EXPECT_LE(static_cast<double>(locked.connections_received() - connections), 5 + 20 * lasted.count());
     for (const auto& seen : observer.seen()) {

@@ -65,7 +65,7 @@ TEST(Sessions, that_the_network_forgot_while_they_were_idle_do_not_cost_a_single
         nat.hold_open_connections();  // for good: nothing comes through any more, in neither direction
         std::error_code error;
         const auto guard = locks.try_lock("k" + std::to_string(i), {}, error);
-        EXPECT_TRUE(guard || stood_still(200ms)) << error.message();
+        EXPECT_TRUE(guard) << repeat_if_stalled(200ms) << error.message();
     }
 }
 
@@ -81,7 +81,8 @@ TEST(Sessions, that_the_network_forgets_again_and_again_do_not_cost_a_single_try
         nat.hold_open_connections();
         let_pass(550ms);
         std::error_code error;
-        EXPECT_TRUE(locks.try_lock("k", {}, error) || stood_still(100ms)) << i << ": " << error.message();
+        EXPECT_TRUE(locks.try_lock("k", {}, error))
+            << repeat_if_stalled(100ms) << i << ": " << error.message();
     }
 }
 
@@ -103,7 +104,7 @@ TEST(Sessions, that_became_idle_while_a_call_waited_on_a_forgotten_one_are_not_u
     ASSERT_TRUE(answers(10s));
     nat.hold_open_connections();
     ASSERT_TRUE(patient.next(within(10s)));
-    EXPECT_TRUE(answers(2s) || stood_still(100ms));
+    EXPECT_TRUE(answers(2s)) << repeat_if_stalled(100ms);
 }
 
 // redis/node-redis#1598
@@ -116,7 +117,7 @@ TEST(Sessions, with_a_server_far_away_are_not_given_up_for_being_idle) {
     for (int i = 0; i < 2; ++i) {
         let_pass(1100ms);
         const Outcome outcome = connection.execute(Command{"PING"}, SteadyClock::now() + 700ms);
-        EXPECT_TRUE(outcome.has_reply() || stood_still(100ms)) << outcome.fault().message;
+        EXPECT_TRUE(outcome.has_reply()) << repeat_if_stalled(100ms) << outcome.fault().message;
     }
 }
 
@@ -250,7 +251,7 @@ TEST(Sessions, are_made_for_the_next_calls_when_each_call_has_too_little_time) {
         return far.server.executed("dbsize") > 0;
     };
     EXPECT_TRUE(poll_until(is_sent, 10s));
-    EXPECT_TRUE(far.link.accepted() == 1 || stood_still(200ms)) << far.link.accepted();
+    EXPECT_EQ(far.link.accepted(), 1U) << repeat_if_stalled(200ms);
 }
 
 TEST(Sessions, are_made_for_submitted_calls_though_connecting_takes_much_longer_than_before) {

@@ -49,12 +49,12 @@ inline const LockOptions patient{.ttl = 5min, .wait_timeout = 3 * in_the_end};
     return false;
 }
 
-/// Whether `ask` is refused. On a machine that has stood still, a short wait may end without an answer.
-[[nodiscard]] bool is_refused(const auto& ask) {
+/// Whether `ask` is refused. In a stall, a short wait may end without an answer.
+[[nodiscard]] ::testing::AssertionResult is_refused(const auto& ask) {
     try {
-        return !ask();
-    } catch (const ConnectionError&) {
-        return stood_still(100ms);
+        return ask() ? ::testing::AssertionFailure() << "it is granted" : ::testing::AssertionSuccess();
+    } catch (const ConnectionError& error) {
+        return ::testing::AssertionFailure() << repeat_if_stalled(100ms) << error.what();
     }
 }
 

@@ -144,8 +144,7 @@ TEST_P(SharedConnection, gives_each_thread_its_own_replies_in_its_own_time_and_t
                 if (!outcome.has_reply()) {
                     const Fault& fault = outcome.fault();
                     if (fault.delivery == Fault::Delivery::not_sent) mine.not_sent.push_back(word);
-                    if (patient && GetParam().harmless && !stood_still(1s))
-                        mine.wrong.push_back(fault.message);
+                    EXPECT_FALSE(patient && GetParam().harmless) << repeat_if_stalled(1s) << fault.message;
                 } else if (echo) {
                     if (outcome.reply() != Reply::string(word))
                         mine.wrong.push_back(to_text(outcome.reply()));

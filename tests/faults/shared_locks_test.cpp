@@ -72,10 +72,12 @@ TEST_F(SharedLocks, readers_behind_a_writer_enter_together_up_to_the_next_writer
     const Contender& next_writer = waiters.add(client(server_));
     const Contender& late_reader = waiters.add(client(server_), reading(sleepy));
     EXPECT_TRUE(writer.release());
-    for (std::size_t i = 0; i < 4; ++i) EXPECT_TRUE(waiters[i].gets_it() || may_have_missed_a_turn()) << i;
-    EXPECT_TRUE(!(next_writer.has_got_it() || late_reader.has_got_it()) || may_have_missed_a_turn());
+    for (std::size_t i = 0; i < 4; ++i)
+        ASSERT_TRUE(waiters[i].gets_it()) << repeat_if_stalled(missed_turn) << i;
+    EXPECT_FALSE(next_writer.has_got_it()) << "a writer beside readers";
+    EXPECT_FALSE(late_reader.has_got_it()) << repeat_if_stalled(missed_turn);
     ASSERT_TRUE(waiters.are_served());
-    EXPECT_TRUE(next_writer.turn() < late_reader.turn() || may_have_missed_a_turn());
+    EXPECT_LT(next_writer.turn(), late_reader.turn()) << repeat_if_stalled(missed_turn);
     EXPECT_TRUE(becomes_empty(server_));
 }
 
@@ -105,7 +107,7 @@ TEST_F(SharedLocks, reader_that_asks_to_write_is_told_of_its_own_guard) {
     LockGuard reader = locks_.lock("k", reading());
     const auto error =
         thrown_by<Error>([&] { static_cast<void>(locks_.lock("k", {.wait_timeout = 500ms})); });
-    EXPECT_TRUE(mentions(error.what(), "held by this process") || stood_still(300ms)) << error.what();
+    EXPECT_TRUE(mentions(error.what(), "held by this process")) << repeat_if_stalled(300ms) << error.what();
     EXPECT_TRUE(queue_reaches(server_, 0));
     EXPECT_TRUE(reader.release());
     EXPECT_TRUE(becomes_empty(server_));
@@ -186,7 +188,7 @@ TEST_F(Semaphores, place_of_a_dead_holder_is_back_after_its_ttl) {
 TEST_F(Semaphores, guard_refreshes_its_place_and_tells_of_its_loss) {
     const LockGuard stays = locks_.lock("k", one_of(2));
     const LockGuard guard = locks_.lock("k", one_of(2, {.ttl = 1500ms, .wait_timeout = in_the_end}));
-    for (int i = 0; i < 3; ++i) ASSERT_TRUE(is_refreshed(guard) || stood_still(300ms));
+    for (int i = 0; i < 3; ++i) ASSERT_TRUE(is_refreshed(guard)) << repeat_if_stalled(300ms);
     EXPECT_TRUE(!admits(one_of(2)) || !guard.held());
     static_cast<void>(other_.release(guard.token()));
     EXPECT_TRUE(poll_until([&] { return guard.stop_token().stop_requested(); }, in_the_end));
@@ -285,7 +287,7 @@ TEST_F(GroupFencing, numbers_rise_through_the_queue) {
     waiters[0].let_go();
     ASSERT_TRUE(waiters[1].gets_it() && waiters[2].gets_it());
     EXPECT_EQ(waiters[1].fencing_token(), waiters[2].fencing_token());
-    if (may_have_missed_a_turn()) return;
+    ASSERT_TRUE(waiters[0].has_got_it()) << repeat_if_stalled(missed_turn);
     EXPECT_GT(waiters[0].fencing_token(), number);
     EXPECT_GT(waiters[1].fencing_token(), waiters[0].fencing_token());
 }

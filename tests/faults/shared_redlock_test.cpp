@@ -83,10 +83,10 @@ TEST_F(SharedRedlock, serves_a_writer_between_the_readers_before_and_after_it) {
     LockGuard first = locks_.lock("k", reading());
     Queued<Quorum> waiters{nodes_[0]};
     waiters.add(nodes_.client(), polling);
-    EXPECT_TRUE(!locks_.try_lock("k", reading()) || stood_still(100ms)) << "the other nodes have room";
+    EXPECT_FALSE(locks_.try_lock("k", reading())) << repeat_if_stalled(100ms) << "the other nodes have room";
     for (int i = 0; i < 2; ++i) waiters.add(nodes_.client(), reading(polling));
     EXPECT_TRUE(first.release());
-    ASSERT_TRUE(waiters[0].gets_it() || stood_still(100ms));
+    ASSERT_TRUE(waiters[0].gets_it()) << repeat_if_stalled(100ms);
     waiters[0].let_go();
     EXPECT_TRUE(waiters[1].gets_it() && waiters[2].gets_it());
     EXPECT_TRUE(waiters.are_served());
@@ -158,7 +158,8 @@ TEST_F(SharedRedlock, turn_replaces_its_reservation_on_a_slow_node_that_lacks_th
     ASSERT_TRUE(writer.gets_it());
     const auto is_reserved = [&] { return node.cli({"GET", "lock:k"}).ends_with(scripts::waiter_suffix); };
     ASSERT_TRUE(poll_until([&] { return !is_reserved(); }, in_the_end));
-    EXPECT_TRUE(node.cli({"EXISTS", "lock:k"}) == "1" || stood_still(100ms)) << "the reservation has expired";
+    EXPECT_EQ(node.cli({"EXISTS", "lock:k"}), "1")
+        << repeat_if_stalled(100ms) << "the reservation has expired";
 }
 
 TEST_F(SharedRedlock, lets_in_a_writer_though_the_node_of_the_queue_hangs) {

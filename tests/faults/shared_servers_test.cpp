@@ -165,7 +165,7 @@ TEST_F(SharedServers, writer_with_only_the_rights_of_any_lock_waits_for_readers)
     auto locks = client_with("");
     std::error_code error;
     EXPECT_FALSE(locks.lock("k", {.wait_timeout = 300ms}, error));
-    EXPECT_TRUE(error == Errc::lock_held || stood_still(100ms)) << error.message();
+    EXPECT_EQ(error, Errc::lock_held) << repeat_if_stalled(100ms) << error.message();
     const Contender writer{locks, polling};
     EXPECT_TRUE(reader.release());
     EXPECT_TRUE(writer.gets_it());

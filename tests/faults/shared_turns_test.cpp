@@ -4,6 +4,7 @@
 
 #include "shared_bench.hpp"
 #include "support/mentions.hpp"
+#include "support/recording_observer.hpp"
 #include "support/server_faults.hpp"
 #include "support/thrown_by.hpp"
 
@@ -132,7 +133,7 @@ TEST_P(SharedTurnsAmong, writer_that_gives_up_lets_in_the_readers_behind_it) {
     ASSERT_TRUE(queue_reaches(server_, 1));
     const Contender first{*clients[1], reading(polling)};
     const Contender second{*clients[2], reading(polling)};
-    ASSERT_TRUE(queue_reaches(server_, 3) || may_have_missed_a_turn());
+    ASSERT_TRUE(queue_reaches(server_, 3)) << repeat_if_stalled(missed_turn);
     writer.give_up();
     EXPECT_TRUE(first.gets_it() && second.gets_it());
     EXPECT_TRUE(queue_reaches(server_, 0));
@@ -201,7 +202,7 @@ TEST_F(SharedTurns, readers_are_not_refused_for_a_gap) {
     for (const Deadline end = within(2200ms); SteadyClock::now() < end; let_pass(10ms)) {
         ASSERT_TRUE(locks_.try_lock("k", reading()));
         std::error_code error;
-        ASSERT_TRUE(locks_.try_lock("k", reading({.wait_timeout = 1s}), error) || stood_still(500ms));
+        ASSERT_TRUE(locks_.try_lock("k", reading({.wait_timeout = 1s}), error)) << repeat_if_stalled(500ms);
     }
 }
 
@@ -217,13 +218,15 @@ TEST_F(SharedTurns, long_reader_keeps_no_other_reader_waiting) {
 
 TEST_F(SharedTurns, threads_of_one_client_read_in_one_turn_though_a_writer_waits_behind_the_first) {
     LockGuard writer = client(server_).lock("k", at_once);
+    RecordingObserver observer;
+    auto locks = client(server_, {.operation_timeout = 10s, .observer = &observer});
     std::deque<Contender> readers;
-    for (int i = 0; i < 8; ++i) readers.emplace_back(locks_, reading(sleepy));
+    for (int i = 0; i < 8; ++i) readers.emplace_back(locks, reading(sleepy));
     ASSERT_TRUE(queue_reaches(server_, 1));
     Queued next{server_, 1};
-    let_pass(100ms);  // nothing shows that a thread has joined the line of its client
+    ASSERT_TRUE(observer.await(Event::Kind::waiting, readers.size()));
     EXPECT_TRUE(writer.release());
-    for (const Contender& each : readers) EXPECT_TRUE(each.gets_it() || stood_still(50ms));
+    for (const Contender& each : readers) ASSERT_TRUE(each.gets_it()) << repeat_if_stalled(missed_turn);
     readers.clear();
     EXPECT_TRUE(next.are_served());
 }

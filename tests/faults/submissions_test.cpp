@@ -163,11 +163,11 @@ TEST_F(FiveLinks, serve_others_in_time_while_a_thread_waits_for_all_and_after_it
                 EXPECT_FALSE(calls->next(within(300ms))) << "held back";
                 calls->submit(connections_[0], Command{"PING"}, within(30s), 3);
             }};
-            EXPECT_LT(median_of_asking(), 50ms + standstill);
+            EXPECT_LT(median_of_asking(), Bound{50ms});
         }
-        EXPECT_LT(median_of_asking(), 50ms + standstill) << "with the waiter's commands in flight";
+        EXPECT_LT(median_of_asking(), Bound{50ms}) << "with the waiter's commands in flight";
         calls.reset();
-        EXPECT_LT(median_of_asking(), 50ms + standstill) << "with the waiter's commands left behind";
+        EXPECT_LT(median_of_asking(), Bound{50ms}) << "with the waiter's commands left behind";
         relays_[1].heal();
     }
 }
@@ -260,7 +260,7 @@ TEST(Submissions, go_on_when_the_thread_that_was_sending_them_leaves) {
         times.push_back(time_of([&] { EXPECT_EQ(told(calls.next(within(60s))), "PONG"); }));
     }
     std::ranges::nth_element(times, times.begin() + 2);
-    EXPECT_LT(times[2], 3 * whole + 300ms + standstill);
+    EXPECT_LT(times[2], Bound{3 * whole + 300ms});
 }
 
 TEST(Submissions, are_sent_together_by_the_thousand) {

@@ -81,7 +81,7 @@ TEST(Transport, keeps_every_limit_on_a_link_that_has_gone_silent_also_after_it_c
     };
     expect_try_fails_in_time();
     ASSERT_TRUE(poll_until([&] { return guard.stop_token().stop_requested(); }, 5s));
-    EXPECT_LE(SteadyClock::now(), guard.valid_until() + slack);
+    EXPECT_LE(SteadyClock::now() - guard.valid_until(), slack);
     const auto has_connected_twice = [&] {
         expect_try_fails_in_time();
         return relay.accepted() >= accepted_before + 2;

@@ -84,9 +84,10 @@ class UnequalClients : public ::testing::Test {
         others.add(client(server_), polling);
         poller.let_go();
         server_.command({"DEL", "lock:k"});
-        ASSERT_TRUE(others.are_served_in_order() && poller.gets_it());
-        EXPECT_TRUE((others[0].turn() < poller.turn() && poller.turn() < others[1].turn()) ||
-                    may_have_missed_a_turn());
+        ASSERT_TRUE(others.are_served_in_order());
+        ASSERT_TRUE(poller.gets_it());
+        EXPECT_TRUE(others[0].turn() < poller.turn() && poller.turn() < others[1].turn())
+            << repeat_if_stalled(missed_turn);
     }
 
     [[nodiscard]] bool all_make_transfers() const {
@@ -182,7 +183,7 @@ TEST_F(UnequalClients, one_that_waits_again_has_its_old_place) {
     ASSERT_TRUE(queue_reaches(server_, 2));
     EXPECT_TRUE(holder.release(held));
     ASSERT_TRUE(again.gets_it());
-    EXPECT_TRUE(!later[0].has_got_it() || stood_still(50ms));
+    EXPECT_FALSE(later[0].has_got_it()) << repeat_if_stalled(50ms);
 }
 
 // The std::lock of libstdc++ 11 only tries all mutexes but the first, so it may starve: see reference/guards.md.

@@ -68,13 +68,7 @@ void expect_bad_seeds_skipped(const Cluster& cluster) {
     for (const int bad : {dead.number(), hung.port()}) {
         const std::string url = Cluster::url_of({bad, cluster.first().port()});
         // The bad seed must not get the 3 s of a last seed. TableSearchTest has its exact time, on a model's clock.
-        const auto is_skipped = [&] {
-            return time_of([&] { EXPECT_TRUE(client(url).try_lock("seed")); }) < 2s + slack;
-        };
-        // On a busy machine the good seed may miss its own timeout, which costs a second round.
-        bool was_skipped = false;
-        for (int tries = 0; tries < 3 && !was_skipped; ++tries) was_skipped = is_skipped();
-        EXPECT_TRUE(was_skipped) << url;
+        EXPECT_LT(time_of([&] { EXPECT_TRUE(client(url).try_lock("seed")); }), 2s + slack) << url;
     }
     hung.resume();
 }
@@ -96,7 +90,7 @@ void expect_table_fetched_once_for_many_threads(const Cluster& cluster) {
     std::size_t fetches = 0;
     for (std::size_t i = 0; i < cluster.size(); ++i) fetches += cluster.node(i).executed("cluster|slots");
     // One for the table, one to confirm it, and one on the new connection to each master.
-    EXPECT_TRUE(fetches <= 2 + 3 || stood_still(100ms)) << fetches;
+    EXPECT_LE(fetches, 2U + 3U) << repeat_if_stalled(100ms);
     EXPECT_EQ(cluster.errors("MOVED"), 0U);
 }
 
@@ -140,7 +134,8 @@ void expect_one_thread_refreshes_on_all_masters(const Cluster& cluster) {
         for (const std::string& name : names) guards.push_back(locks.lock(name, {.ttl = 3s}));
         const TimePoint last = guards.back().valid_until();
         for (const LockGuard& each : guards)
-            EXPECT_TRUE(poll_until([&] { return each.valid_until() > last; }, 3s + slack) || stood_still(1s));
+            EXPECT_TRUE(poll_until([&] { return each.valid_until() > last; }, 3s + slack))
+                << repeat_if_stalled(1s);
     };
     hold_until_refreshed({cluster.name_on(cluster.first(), "alone")});
     const std::size_t threads = threads_of_this_process();
@@ -184,7 +179,7 @@ TEST(ClusterUrl, waits_for_the_replica_of_the_master_that_has_the_key) {
     for (const std::string& name : {cluster.key_of_second(), asked}) {
         const std::string message = refusal_of(
             Locks{HiredisConnection{cluster.url(), {.acknowledged_by = 1}}}, name, Errc::maybe_executed, {});
-        EXPECT_TRUE(contains(message, "replica") || stood_still(200ms)) << message;
+        EXPECT_TRUE(contains(message, "replica")) << repeat_if_stalled(200ms) << message;
     }
     replica.resume();
 }

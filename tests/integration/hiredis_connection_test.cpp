@@ -444,7 +444,7 @@ TEST(HiredisConnection, waits_until_a_server_is_old_enough_after_each_of_its_sta
     for (int start = 0; start < 2; ++start) {
         std::error_code error;
         static_cast<void>(locks.try_lock("k", {}, error));
-        EXPECT_TRUE(error == Errc::too_young || stood_still(500ms)) << error.message();
+        EXPECT_EQ(error, Errc::too_young) << repeat_if_stalled(500ms) << error.message();
         EXPECT_TRUE(locks.lock("k", {.wait_timeout = 60s}).held());
         EXPECT_GE(SteadyClock::now() - before_start, min_uptime);
         before_start = SteadyClock::now();
@@ -509,7 +509,7 @@ TEST(HiredisConnection, gives_up_at_the_deadline_and_never_takes_a_late_reply_fo
         EXPECT_GE(SteadyClock::now(), deadline);
         return deadline;
     });
-    EXPECT_LT(lateness, 50ms + standstill);
+    EXPECT_LT(lateness, Bound{50ms});
     server.resume();
     for (int i = 0; i < 20; ++i) {
         const std::string mine = "mine " + std::to_string(i);
@@ -529,7 +529,7 @@ TEST(HiredisConnection, keeps_the_deadline_while_it_authenticates) {
         EXPECT_TRUE(contains(text(outcome), "AUTH: no answer before the deadline")) << text(outcome);
         return deadline;
     });
-    EXPECT_LT(lateness, 50ms + standstill);
+    EXPECT_LT(lateness, Bound{50ms});
 }
 
 TEST(HiredisConnection, keeps_the_deadline_against_a_peer_that_trickles) {
@@ -546,7 +546,7 @@ TEST(HiredisConnection, keeps_the_deadline_against_a_peer_that_trickles) {
         EXPECT_TRUE(is_maybe_executed(outcome)) << text(outcome);
         return deadline;
     });
-    EXPECT_LT(lateness, 50ms + standstill);
+    EXPECT_LT(lateness, Bound{50ms});
 }
 
 /// Executes a command that nobody answers for so short a time that a busy machine may not even have sent it: then again.
@@ -629,7 +629,7 @@ TEST(HiredisConnection, lets_a_thread_wait_for_its_turn_until_its_own_deadline_o
         EXPECT_FALSE(outcome.has_reply()) << text(outcome);
         return deadline;
     });
-    EXPECT_LT(lateness, 50ms + standstill);
+    EXPECT_LT(lateness, Bound{50ms});
     for (std::thread& each : holders) each.join();
     server.resume();
     EXPECT_EQ(text(run(connection, {"PING"})), "PONG");
@@ -718,7 +718,7 @@ TEST(HiredisConnection, has_time_for_a_new_connection_when_an_idle_one_is_silent
     const Command command = make({"ECHO", "two"});
     const Deadline deadline = within(4s);
     const Outcome outcome = connection.execute(command, deadline, Command{"QUIT"});
-    EXPECT_LT(SteadyClock::now(), deadline + standstill);
+    EXPECT_LT(SteadyClock::now() - deadline, Bound{0ms});
     EXPECT_TRUE(is_maybe_executed(outcome, Errc::connection_lost)) << text(outcome);
     EXPECT_TRUE(contains(text(outcome), "it seems to be dead")) << text(outcome);
     EXPECT_EQ(text(connection.execute(command, deadline)), "OK");
@@ -1186,7 +1186,7 @@ TEST_F(SlowNames, do_not_hold_the_caller_beyond_the_deadline_and_do_not_pile_up)
         EXPECT_GE(SteadyClock::now(), deadline);
         return deadline;
     });
-    EXPECT_LT(lateness, 50ms + standstill);
+    EXPECT_LT(lateness, Bound{50ms});
     names->set(names->answers, true);
     EXPECT_EQ(resolver.resolve(within(patience)).endpoints.size(), 1U);
     EXPECT_EQ(names->asked, 1);
@@ -1201,7 +1201,7 @@ TEST_F(SlowNames, leave_the_last_good_addresses_and_the_time_to_use_them) {
     names->set(names->answers, false);
     const Deadline deadline = within(200ms);
     EXPECT_EQ(resolver.resolve(deadline).endpoints.size(), 1U);
-    EXPECT_LT(SteadyClock::now(), deadline + standstill);
+    EXPECT_LT(SteadyClock::now() - deadline, Bound{0ms});
 }
 
 }  // namespace

@@ -109,7 +109,7 @@ class LostPackets : public ::testing::Test {
 
 TEST_F(LostPackets, of_a_command_are_not_sent_again_once_the_connection_is_destroyed) {
     // The kernel has not begun to retransmit after the shorter time.
-    for (const Duration time : {50ms, 500ms}) {
+    for (const auto time : {50ms, 500ms}) {
         auto connection = std::make_unique<HiredisConnection>(url());
         auto ping = start(*connection, "PING");
         const End server = listener_.accept();
@@ -117,7 +117,7 @@ TEST_F(LostPackets, of_a_command_are_not_sent_again_once_the_connection_is_destr
         ASSERT_EQ(text(ping.get()), "PONG");
         server.drop_packets();
         const Outcome outcome = connection->execute(Command{"LATE"}, within(time), Command{"RECALL"});
-        EXPECT_TRUE(is_maybe_executed(outcome) || stood_still(time)) << text(outcome);
+        EXPECT_TRUE(is_maybe_executed(outcome)) << repeat_if_stalled(time) << text(outcome);
         connection.reset();
         EXPECT_TRUE(senders().empty());
     }
@@ -165,7 +165,7 @@ TEST_F(LostPackets, of_a_recall_are_sent_again_if_the_server_has_its_command) {
     connection.reset();
     let_pass(1s);  // for several retransmissions
     server.heal();
-    EXPECT_TRUE(contains(ScriptedServer::read(server.fd()), "RECALL") || stood_still(500ms));
+    EXPECT_TRUE(contains(ScriptedServer::read(server.fd()), "RECALL")) << repeat_if_stalled(500ms);
 }
 
 TEST_F(LostPackets, of_a_command_are_not_sent_again_where_the_kernel_does_not_tell_of_them) {
@@ -243,8 +243,7 @@ TEST_F(ResetAtClose, is_lifted_for_a_recall_and_returns_with_the_next_acquire) {
     log_in_slowly(connection, server);
     EXPECT_TRUE(would_be_reset());
     static_cast<void>(connection.execute(Command{"LATE"}, within(250ms), Command{"RECALL"}));
-    if (stood_still(100ms)) return;
-    EXPECT_FALSE(would_be_reset());
+    ASSERT_FALSE(would_be_reset()) << repeat_if_stalled(100ms);
 
     auto leave = start(connection, "LEAVE");
     ScriptedServer::read(server->fd(), "LEAVE");
@@ -366,7 +365,7 @@ class LostPacketsToAName : public LostPackets {
 };
 
 TEST_F(LostPacketsToAName, lead_to_its_second_address_only_if_the_first_is_silent) {
-    EXPECT_TRUE(connect("both", patience) == "127.0.0.1" || stood_still(100ms));
+    EXPECT_EQ(connect("both", patience), "127.0.0.1") << repeat_if_stalled(100ms);
     listener_.drop_packets();
     EXPECT_EQ(connect("both", patience), "127.0.0.2");
     EXPECT_TRUE(senders().empty());
@@ -403,7 +402,7 @@ TEST_F(LostPacketsToAName, end_an_attempt_that_no_call_needs_before_its_limit) {
     other_.drop_packets();
     const Deadline limit = within(patience);
     EXPECT_TRUE(contains(connect("both", 100ms), "connect: no answer"));
-    EXPECT_TRUE(SteadyClock::now() < limit || stood_still(1s));
+    EXPECT_LT(SteadyClock::now(), limit) << repeat_if_stalled(1s);
     EXPECT_TRUE(senders().empty());
 }
 

@@ -157,10 +157,10 @@ TEST_F(Subscription, fails_at_the_deadline_if_the_server_does_not_confirm) {
 TEST_F(Subscription, fails_at_once_if_nobody_listens_or_the_server_refuses) {
     const auto fails = [&] { EXPECT_FALSE(Listener{connection_}.subscribe("news", within(patience))); };
     relay_.refuse();
-    EXPECT_LT(time_of(fails), Bound{slack});
+    EXPECT_LT(time_of(fails), slack);
     relay_.accept();
     server_.command({"ACL", "SETUSER", "default", "-subscribe"});
-    EXPECT_LT(time_of(fails), Bound{slack});
+    EXPECT_LT(time_of(fails), slack);
 }
 
 TEST(SubscriptionInCluster, tries_a_master_again_until_it_confirms_and_ends_with_any_master) {

@@ -422,7 +422,7 @@ class TlsProbe : public Tls {
 };
 
 TEST_F(TlsProbe, that_is_answered_at_once_ends_the_handshake) {
-    EXPECT_TRUE(!keeps_the_handshake(send_alert) || stood_still(50ms));
+    EXPECT_FALSE(keeps_the_handshake(send_alert)) << repeat_if_stalled(50ms);
 }
 
 // As when it is another address of the same crowded server.

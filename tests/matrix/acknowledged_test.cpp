@@ -36,7 +36,7 @@ class AcknowledgedBy : public ::testing::Test {
     }
     /// The replicas have 500 ms to confirm a grant. They miss that if the machine stands still.
     static void expect_confirmed(const Outcome& outcome) {
-        EXPECT_TRUE(text(outcome) == "OK" || stood_still(400ms)) << text(outcome);
+        EXPECT_EQ(text(outcome), "OK") << repeat_if_stalled(400ms);
     }
     void stall_replicas() {
         servers[1].pause();
@@ -159,7 +159,7 @@ TEST_F(AcknowledgedBy, a_refusal_behind_a_wait_leaves_no_wait_for_the_next_comma
     servers[1].resume();
     for (; ended < 2; ++ended) ASSERT_TRUE(calls.next(within(patience)));
     EXPECT_EQ(text(run(connection, {"PING"})), "PONG");
-    EXPECT_TRUE(master.executed("wait") - before == 1 || stood_still(100ms));
+    EXPECT_EQ(master.executed("wait") - before, 1U) << repeat_if_stalled(100ms);
 }
 
 TEST_F(AcknowledgedBy, no_command_stands_behind_more_than_one_wait) {
@@ -170,7 +170,7 @@ TEST_F(AcknowledgedBy, no_command_stands_behind_more_than_one_wait) {
     constexpr std::size_t batches = 20;
     for (std::size_t i = 0; i < batches; ++i) {
         calls.submit(connection, grant(std::to_string(i)), within(patience), i);
-        ASSERT_TRUE(!calls.next(SteadyClock::now()) || stood_still(100ms));  // sends it alone
+        ASSERT_FALSE(calls.next(SteadyClock::now())) << repeat_if_stalled(100ms);  // sends it alone
     }
     calls.submit(connection, make({"PING"}), within(patience), batches);
     const TimePoint begun = SteadyClock::now();

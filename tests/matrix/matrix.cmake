@@ -5,5 +5,5 @@ target_link_libraries(kunci_matrix_tests PRIVATE kunci_asio)
 # These need the proxies' programs. So ctest does not know them, and only tests/matrix/run starts them.
 if(NOT KUNCI_SANITIZE)
     kunci_add_test_program(kunci_proxies_tests matrix/real_proxies.cpp)
-    target_link_libraries(kunci_proxies_tests PRIVATE GTest::gtest GTest::gtest_main kunci_asio)
+    target_link_libraries(kunci_proxies_tests PRIVATE kunci_gtest_main kunci_asio)
 endif()

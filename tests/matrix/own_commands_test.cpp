@@ -116,8 +116,8 @@ TEST(OwnCommands, refresh_a_guard_and_notice_its_loss) {
         Locks locks = scene.client();
         const LockGuard guard = locks.lock("k", {.ttl = 1500ms, .wait_timeout = 10s});
         const TimePoint at_first = guard.valid_until();
-        EXPECT_TRUE(poll_until([&] { return guard.valid_until() > at_first; }, patience) ||
-                    stood_still(900ms));
+        EXPECT_TRUE(poll_until([&] { return guard.valid_until() > at_first; }, patience))
+            << repeat_if_stalled(900ms);
         scene.server.command({"DEL", "lock:k"});
         EXPECT_TRUE(poll_until([&] { return guard.stop_token().stop_requested(); }, patience));
         EXPECT_TRUE(scene.has_no_keys());
@@ -198,10 +198,10 @@ TEST(OwnCommands, leave_nothing_behind_after_an_acquire_that_timed_out) {
         relay.hold(Relay::Way::to_server);
         std::error_code error;
         EXPECT_FALSE(locks.try_acquire("k", {.ttl = 10min, .wait_timeout = 100ms}, error));
-        EXPECT_TRUE(error == Errc::maybe_executed || stood_still(90ms)) << error.message();
+        EXPECT_EQ(error, Errc::maybe_executed) << repeat_if_stalled(90ms) << error.message();
         relay.heal();
-        EXPECT_TRUE(poll_until([&] { return scene.server.executed("set") > before; }, patience) ||
-                    stood_still(90ms));
+        EXPECT_TRUE(poll_until([&] { return scene.server.executed("set") > before; }, patience))
+            << repeat_if_stalled(90ms);
         EXPECT_TRUE(gone(scene.server, "lock:k", patience));
     });
 }

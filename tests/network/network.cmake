@@ -10,8 +10,9 @@ if(TARGET kunci_command AND KUNCI_HAS_TLS AND CMAKE_SYSTEM_NAME STREQUAL "Linux"
         string(REGEX MATCHALL "[^ ]+" columns "${line}")
         list(POP_FRONT columns name label seconds)
         kunci_add_test(network.${name} LABEL ${label}
-            COMMAND "${CMAKE_CURRENT_LIST_DIR}/run.py" ${name} --worker $<TARGET_FILE:kunci_network_worker>
-                --command $<TARGET_FILE:kunci_command> --logs "${CMAKE_CURRENT_BINARY_DIR}/network")
+            COMMAND ${KUNCI_REPEAT_AFTER_STALL} "${CMAKE_CURRENT_LIST_DIR}/run.py" ${name}
+                --worker $<TARGET_FILE:kunci_network_worker> --command $<TARGET_FILE:kunci_command>
+                --logs "${CMAKE_CURRENT_BINARY_DIR}/network")
         set_tests_properties(network.${name} PROPERTIES COST ${seconds})
     endforeach()
     kunci_add_test(network.rules_work LABEL network_core

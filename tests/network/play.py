@@ -43,7 +43,7 @@ def main() -> int:
         print(f"    BROKEN: {failure}")
     if report.failures:
         print(f"    The logs are in {Path.cwd()}. --seed {seed} repeats the faults.")
-    return 1 if report.failures else 0
+    return report.exit_code
 
 
 if __name__ == "__main__":

@@ -1,12 +1,14 @@
 """Tests that the checker notices what it is there for. Usage: rules_test.py"""
 
 import math
+import os
 import tempfile
 import unittest
 from pathlib import Path
 
 import rules
 from history import History, Tenure
+from report import Report
 
 READER = math.inf
 
@@ -59,6 +61,33 @@ class Histories(unittest.TestCase):
             log.write_text(start + "d 0.0 \n")
             self.assertEqual(history.tenures("client", "key", 1)[1:], [tenure(3, 4, token=8)])
             self.assertEqual([history.time_to_grant(each) for each in (2.5, 3.5)], [0.5, math.inf])
+
+
+class StalledReport(Report):
+    @property
+    def stall(self) -> float:
+        return 0.3
+
+
+class Repetition(unittest.TestCase):
+    def setUp(self) -> None:
+        self.report = StalledReport()
+
+    def test_a_stall_moves_no_bound_but_asks_for_another_run(self) -> None:
+        self.report.time("grant", 1.0, at_most=1)
+        self.assertEqual(self.report.exit_code, 0)
+        self.report.time("grant", 1.2, at_most=1)
+        self.report.none_in_time("lost locks", 1, slack=0.2)
+        self.assertEqual(self.report.exit_code, os.EX_TEMPFAIL)
+
+    def test_a_time_beyond_the_stall_is_final(self) -> None:
+        self.report.time("grant", 1.4, at_most=1)
+        self.assertEqual(self.report.exit_code, 1)
+
+    def test_a_broken_rule_is_final(self) -> None:
+        self.report.time("grant", 1.2, at_most=1)
+        self.report.expect(False, "two holders")
+        self.assertEqual(self.report.exit_code, 1)
 
 
 if __name__ == "__main__":

@@ -47,7 +47,7 @@ def parse_arguments() -> argparse.Namespace:
     return parser.parse_args()
 
 
-def run_scenario(name: str, launcher: list[str], options: argparse.Namespace) -> bool:
+def run_scenario(name: str, launcher: list[str], options: argparse.Namespace) -> int:
     folder = options.logs / name
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
@@ -67,7 +67,11 @@ def run_scenario(name: str, launcher: list[str], options: argparse.Namespace) ->
     os.close(our_end)
     (folder / "report.txt").write_text(result.stdout)
     print(result.stdout, end="", flush=True)
-    return result.returncode == 0
+    if result.returncode == os.EX_TEMPFAIL and (log := os.environ.get("KUNCI_TEST_REPEAT_LOG")):
+        broken = next(line.strip() for line in result.stdout.splitlines() if "BROKEN" in line)
+        with open(log, "a") as lines:
+            print(f"network.{name}: {broken}, with the seed {options.seed} [after a stall]", file=lines)
+    return result.returncode
 
 
 def main() -> int:
@@ -80,10 +84,12 @@ def main() -> int:
         return 1
     names = list(dict.fromkeys(name for matches in options.scenarios for name in matches))
     with ThreadPoolExecutor(options.jobs) as pool:
-        passes = list(pool.map(lambda name: run_scenario(name, launcher, options), names))
-    failed = [name for name, has_passed in zip(names, passes) if not has_passed]
+        codes = list(pool.map(lambda name: run_scenario(name, launcher, options), names))
+    failed = [name for name, code in zip(names, codes) if code != 0]
     if len(names) > 1:
         print(f"{len(names) - len(failed)} passed, {len(failed)} failed", *failed)
+    if set(codes) - {0} == {os.EX_TEMPFAIL}:
+        return os.EX_TEMPFAIL
     return 1 if failed else 0
 
 

@@ -36,6 +36,7 @@ test_part() {
     failing) echo '1 3 0' >>"$work/counts" && false ;;
     skips) echo '0 2 1' >>"$work/counts" ;;
     empty) ;;
+    last) echo '0 5 0' >>"$work/counts" && echo 'Suite.is_late: after a stall' >>"$KUNCI_TEST_REPEAT_LOG" ;;
     *) echo '0 5 0' >>"$work/counts" && [ ! -e "$root/build/breaks-$part" ] ;;
     esac
 }
@@ -61,12 +62,14 @@ expect '5 passed, 0 failed, 0 skipped' tail -n 1 build/output
 expect '' sed -n /chatter/p build/output
 expect chatter grep chatter build/tests.log
 expect '' ls build/passed
+expect '== no test was repeated' grep repeated build/output
 
 # A failure stops only its part.
 run 1 --all
 expect 'broken failing skips empty' grep -oP '^\w+(?= .* tests  FAILED)' build/output
 expect 'here failing skips empty last' built
 expect 'no space left' grep space build/output
+expect 'Suite.is_late: after a stall' sed -n '/what was repeated/{n;p}' build/output
 expect '13 passed, 3 failed, 1 skipped' tail -n 1 build/output
 
 # --stale goes on with what has not passed, and fits. After a change, what has passed longest ago comes first.

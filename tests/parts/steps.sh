@@ -19,7 +19,7 @@ by_labels campaign gcc "$waiting" campaign kunci_campaign
 by_labels simulation gcc "$computing" search kunci_simulate kunci_mutants
 by_labels mutants gcc "$computing" mutants kunci_mutants
 by_labels released gcc "$waiting" released kunci_released
-by_labels pages gcc "$computing" 'pages sources' kunci_command kunci_print_scripts
+by_labels pages gcc "$computing" 'pages sources' kunci_command kunci_print_scripts kunci_stalling_tests
 by_labels stories gcc "$waiting" 'simulation own_refresher fencing_search' \
     kunci_{simulation,own_refresher}_tests kunci_fencing_search
 by_labels headers gcc "$computing" 'static compile_fail systems' \
@@ -206,7 +206,9 @@ test_for_long() {
     case $part in
     here) KUNCI_TEST_FIRINGS=200 ctest_in gcc -R 'Cron.*firing' ;;
     campaign) # an hour; the seed is new each time, and printed with what it found
-        for servers in 1 5; do aloud "$programs/kunci_campaign" --servers "$servers" --seconds 140 --seed "$(date +%s)"; done
+        for servers in 1 5; do
+            aloud "$repeat_after_stall" "$programs/kunci_campaign" --servers "$servers" --seconds 140 --seed "$(date +%s)"
+        done
         ;;
     simulation) # half an hour of worlds that nobody has seen
         for servers in 1 3 5; do

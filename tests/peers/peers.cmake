@@ -2,7 +2,7 @@
 set(KUNCI_NODE_MODULES "" CACHE PATH "A node_modules with redlock and ioredis. Adds the tests with the label peers")
 
 kunci_add_suite_program(kunci_peers_tests peers)
-target_link_libraries(kunci_peers_tests PRIVATE GTest::gtest GTest::gtest_main)
+kunci_use_gtest(kunci_peers_tests)
 set_target_properties(kunci_peers_tests PROPERTIES EXCLUDE_FROM_ALL ON)
 
 if(KUNCI_NODE_MODULES)

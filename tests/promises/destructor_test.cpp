@@ -103,8 +103,9 @@ TEST_P(Destructor, of_many_guards_on_a_hung_server_leaves_no_key_thread_or_memor
         });
         servers_.resume();
         // On Asio, two threads would need 20 s if a destructor waited. A single one may meet a busy loop.
-        EXPECT_TRUE(is_async() || longest.load() <= 2 * timeout + slack)
-            << "a destructor took longer than it may";
+        if (!is_async()) {
+            EXPECT_LE(longest.load(), 2 * timeout + slack);
+        }
         EXPECT_LT(all, 3800ms + slack);
         EXPECT_TRUE(servers_.become_empty(in_the_end)) << "keys are left that live for 30 s";
         end_service(locks);

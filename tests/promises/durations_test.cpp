@@ -21,7 +21,7 @@ TEST_P(Durations, refresh_without_a_time_to_live_is_refused_and_changes_nothing)
         EXPECT_THROW(locks.try_acquire("other", {.ttl = ttl}), std::invalid_argument);
     }
     EXPECT_LE(servers_.ttl_left(), before);
-    EXPECT_GT(servers_.ttl_left(), before - slack);
+    EXPECT_LT(before - servers_.ttl_left(), slack);
     EXPECT_EQ(servers_.copies("other"), 0U);
 }
 
@@ -31,7 +31,8 @@ TEST_P(Durations, of_any_unit_and_fraction_come_out_as_they_were_meant) {
     const auto check = [&](TimeSpan ttl, milliseconds expected) {
         LockToken token = locks.acquire("k", {.ttl = ttl, .wait_timeout = 10s});
         const milliseconds left = servers_.ttl_left();
-        EXPECT_TRUE(left > std::max<Duration>(expected - slack, 0ms) || stood_still(200ms)) << left.count();
+        EXPECT_GT(left, 0ms) << repeat_if_stalled(200ms);
+        EXPECT_LT(expected - left, slack);
         EXPECT_LE(left, expected);
         locks.release(token);
     };
@@ -63,7 +64,7 @@ TEST_P(Durations, refresh_sets_what_remains_and_never_shortens_it) {
     LockToken token = locks.acquire("k", {.ttl = 10s});
     const TimePoint valid_until = token.valid_until();
     EXPECT_TRUE(locks.refresh(token, 2s));
-    EXPECT_GT(servers_.ttl_left(), 10s - slack);
+    EXPECT_LT(10s - servers_.ttl_left(), slack);
     EXPECT_EQ(token.valid_until(), valid_until) << "what the server keeps may be believed in";
     for (int i = 0; i < 10; ++i) EXPECT_TRUE(locks.refresh(token, 10s));
     const milliseconds left = servers_.ttl_left();
@@ -95,8 +96,8 @@ TEST_P(Durations, wait_is_kept_to_the_end_and_not_beyond) {
         std::error_code error;
         const auto took = time_of([&] { EXPECT_FALSE(locks.lock("k", {.wait_timeout = wait}, error)); });
         // A wait limits its attempts, so the shortest ones may end without an answer.
-        EXPECT_TRUE(error == Errc::lock_held || (wait > 0ms && (wait < 100ms || stood_still(100ms))))
-            << error.message();
+        EXPECT_TRUE(error == Errc::lock_held || (wait > 0ms && wait < 100ms))
+            << repeat_if_stalled(100ms) << error.message();
         EXPECT_GE(took, wait);
         EXPECT_LT(took, wait + slack);
     }

@@ -57,17 +57,18 @@ TEST_P(Exclusion, begins_when_all_places_are_taken) {
 TEST_P(Exclusion, holds_for_a_job_that_outlives_its_ttl_three_times) {
     Client locks = client(observed());
     Client stranger = client();
-    Guard guard = locks.lock("k", {.ttl = 300ms, .wait_timeout = 10s});
-    ASSERT_TRUE(servers_.all_get() || stood_still(100ms));
-    for (const TimePoint end = within(1s); SteadyClock::now() < end;) {
-        ASSERT_TRUE(!stranger.try_lock("k", {.limit = 1}) || stood_still(100ms));
-        ASSERT_TRUE(guard.held() || stood_still(100ms));
+    Guard guard = locks.lock("k", {.ttl = 600ms, .wait_timeout = 10s});
+    ASSERT_TRUE(servers_.all_get()) << repeat_if_stalled(100ms);
+    for (const TimePoint end = within(2s); SteadyClock::now() < end; let_pass(1ms)) {
+        const bool is_granted = stranger.try_lock("k", {.limit = 1}).has_value();
+        ASSERT_FALSE(is_granted && guard.held()) << "two holders";
+        ASSERT_TRUE(guard.held()) << repeat_if_stalled(100ms);
     }
-    EXPECT_TRUE(!guard.stop_token().stop_requested() || stood_still(100ms));
-    EXPECT_TRUE(observer_.count(Kind::refreshed) >= 6 || stood_still(100ms));
+    EXPECT_FALSE(guard.stop_token().stop_requested()) << repeat_if_stalled(100ms);
+    EXPECT_GE(observer_.count(Kind::refreshed), 6U) << repeat_if_stalled(100ms);
     EXPECT_LE(observer_.count(Kind::refreshed), 26 * servers_.size());  // each server's reply may be reported
-    EXPECT_TRUE(observer_.count(Kind::trouble) == 0 || stood_still(25ms));
-    EXPECT_TRUE(guard.release() || stood_still(100ms));
+    EXPECT_EQ(observer_.count(Kind::trouble), 0U) << repeat_if_stalled(50ms);
+    EXPECT_TRUE(guard.release()) << repeat_if_stalled(100ms);
     EXPECT_TRUE(stranger.try_lock("k", {.wait_timeout = is_redlock() ? 10s : 0s, .limit = 1}));
 }
 
@@ -89,7 +90,7 @@ TEST_P(Exclusion, is_never_pretended_when_the_wait_was_in_vain) {
     Client locks = client();
     const auto took = time_of([&] {
         const auto busy = thrown_by<LockAcquisitionFailed>([&] { locks.lock("k", {.wait_timeout = 500ms}); });
-        EXPECT_TRUE(busy.attempts() > 1 || stood_still(200ms));
+        EXPECT_GT(busy.attempts(), 1U) << repeat_if_stalled(200ms);
         EXPECT_GT(busy.holder_ttl(), 9min);
     });
     EXPECT_GE(took, 500ms);

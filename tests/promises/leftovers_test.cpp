@@ -51,7 +51,7 @@ TEST_P(Leftovers, none_are_kept_alive_for_a_caller_who_never_got_the_lock) {
         const auto trouble = servers_.suffer(
             [](Bench& bench) { return std::make_shared<PausedClients>(bench.server, "ALL", 800ms); });
         std::error_code error;
-        EXPECT_TRUE(!locks.lock("k", {.ttl = 1s, .wait_timeout = 300ms}, error) || stood_still(200ms));
+        EXPECT_FALSE(locks.lock("k", {.ttl = 1s, .wait_timeout = 300ms}, error)) << repeat_if_stalled(200ms);
     }
     Client other = new_client();
     EXPECT_LE(time_of([&] { EXPECT_TRUE(other.lock("k", {.wait_timeout = 5s, .limit = 1}).held()); }),
@@ -66,7 +66,7 @@ TEST_P(Leftovers, none_of_a_release_that_fails_on_the_wire_block_this_process) {
         const auto trouble = servers_.suffer(black_hole);
         std::error_code error;
         EXPECT_FALSE(guard.release(error));
-        EXPECT_TRUE(error == Errc::maybe_executed || stood_still(100ms)) << error.message();
+        EXPECT_EQ(error, Errc::maybe_executed) << repeat_if_stalled(100ms) << error.message();
     }
     EXPECT_TRUE(locks.lock("k", {.ttl = 1s, .wait_timeout = 5s, .limit = 1}).held());
 }

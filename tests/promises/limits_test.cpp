@@ -103,7 +103,8 @@ TEST_P(Limits, a_restart_is_noticed_by_the_refresh_of_another_lock) {
         return is_told_lost(guard) || (is_redlock() && servers_.copies(key) > servers_.size() / 2);
     };
     ASSERT_TRUE(poll_until([&] { return has_noticed(quick, "quick"); }, in_the_end));
-    EXPECT_TRUE(poll_until([&] { return has_noticed(slow, "slow"); }, 1s + slack) || stood_still(500ms));
+    EXPECT_TRUE(poll_until([&] { return has_noticed(slow, "slow"); }, 1s + slack))
+        << repeat_if_stalled(500ms);
 }
 
 // sewenew/redis-plus-plus#659

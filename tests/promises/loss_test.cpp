@@ -68,7 +68,7 @@ TEST_P(LossInTime, held_turns_false_at_valid_until_and_the_stop_token_fires_once
     }
     std::ranges::sort(late);
     EXPECT_GE(late.front(), 0ms) << "told before its time";
-    EXPECT_LE(late[guards / 2], 20ms + standstill);
+    EXPECT_LE(late[guards / 2], Bound{20ms});
     EXPECT_LE(late.back(), 20ms + slack);
 }
 
@@ -94,7 +94,7 @@ class Loss : public OnEachForm {
         ASSERT_TRUE(told.await());
         EXPECT_FALSE(guard.held());
         EXPECT_GE(told.at(), guard.valid_until());
-        EXPECT_LE(told.at(), guard.valid_until() + 20ms + slack);
+        EXPECT_LE(told.at() - guard.valid_until(), 20ms + slack);
         EXPECT_TRUE(guard.stop_token().stop_requested());
     }
 
@@ -123,8 +123,8 @@ TEST_P(Loss, is_told_to_a_guard_that_outlives_its_lock_object) {
     const Guard guard = client(observed(200ms)).lock("k", {.ttl = 600ms, .wait_timeout = 10s});
     StopTime told{guard.stop_token()};
     const TimePoint first_end = guard.valid_until();
-    EXPECT_TRUE(poll_until([&] { return guard.valid_until() > first_end || stood_still(200ms); }, in_the_end))
-        << "it is still refreshed";
+    EXPECT_TRUE(poll_until([&] { return guard.valid_until() > first_end; }, in_the_end))
+        << repeat_if_stalled(200ms) << "it is still refreshed";
     const auto trouble = servers_.suffer(freeze);
     expect_told_in_time(guard, told);
 }
@@ -134,7 +134,7 @@ TEST_P(Loss, is_told_to_a_guard_that_outlives_its_service) {
     const Guard guard = locks->lock("k", {.ttl = 600ms, .wait_timeout = 10s});
     StopTime told{guard.stop_token()};
     end_service(locks);
-    EXPECT_TRUE(guard.held() || stood_still(200ms));
+    EXPECT_TRUE(guard.held()) << repeat_if_stalled(200ms);
     const auto trouble = servers_.suffer(freeze);  // a blocking guard would go on refreshing
     expect_told_in_time(guard, told);
 }
@@ -145,7 +145,7 @@ TEST_P(Loss, is_told_past_an_observer_that_is_stuck) {
     StopTime told{guard.stop_token()};
     const auto trouble = servers_.suffer(black_hole);
     expect_told_in_time(guard, told);
-    EXPECT_TRUE(stuck_.is_stuck || stood_still(100ms));
+    EXPECT_TRUE(stuck_.is_stuck) << repeat_if_stalled(100ms);
     stuck_.let_go();
 }
 
@@ -185,14 +185,14 @@ TEST_P(Loss, on_hung_servers_delays_nothing_on_other_ones) {
     std::vector<Duration> cycles;
     for (const TimePoint end = within(800ms); SteadyClock::now() < end;) {
         cycles.push_back(time_of([&] { EXPECT_TRUE(sound_locks.lock(numbered(cycles.size())).release()); }));
-        ASSERT_TRUE(kept.held() || stood_still(300ms));
+        ASSERT_TRUE(kept.held()) << repeat_if_stalled(300ms);
     }
     std::ranges::sort(cycles);
-    EXPECT_LT(cycles[cycles.size() / 2], 20ms + standstill);
+    EXPECT_LT(cycles[cycles.size() / 2], Bound{20ms});
     EXPECT_LT(cycles.back(), slack);
-    EXPECT_TRUE(!kept.stop_token().stop_requested() || stood_still(300ms));
+    EXPECT_FALSE(kept.stop_token().stop_requested()) << repeat_if_stalled(300ms);
     expect_told_in_time(lost.back(), told);
-    EXPECT_TRUE(kept.release() || stood_still(300ms));
+    EXPECT_TRUE(kept.release()) << repeat_if_stalled(300ms);
 }
 
 // samcook/RedLock.net#68
@@ -203,7 +203,8 @@ TEST_P(Loss, ends_the_hold_of_a_holder_that_is_stuck) {
     StopTime told{stuck.stop_token()};
     const auto took =
         time_of([&] { EXPECT_TRUE(other.lock("k", {.wait_timeout = 10s, .limit = 1}).held()); });
-    EXPECT_TRUE(took >= 500ms || stood_still(100ms));
+    EXPECT_FALSE(stuck.held()) << "two holders";
+    EXPECT_GE(took, 500ms) << repeat_if_stalled(100ms);
     EXPECT_LE(took, 700ms + 300ms + slack);
     expect_told_in_time(stuck, told);
     EXPECT_TRUE(observer_.await(Kind::lost));

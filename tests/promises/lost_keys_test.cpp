@@ -70,7 +70,7 @@ TEST_P(LostKeysOfOneServer, are_looked_for_once_a_second_and_the_observer_hears_
     let_pass(200ms);
     const auto count = heartbeats();
     EXPECT_LE(count, 1 + (SteadyClock::now() - start) / 1s);
-    EXPECT_TRUE(observer_.count(Kind::refreshed) == 0 || stood_still(1s));
+    EXPECT_EQ(observer_.count(Kind::refreshed), 0U) << repeat_if_stalled(1s);
 }
 
 using LostMinority = LostKeys;

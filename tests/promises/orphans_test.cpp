@@ -50,7 +50,7 @@ class Orphans : public ::testing::TestWithParam<Setting> {
             ::_exit(poll_until([&] { return unread() >= 2 * key_.size(); }, 2s) ? 0 : 1);
         });
         server_.resume();
-        EXPECT_TRUE(has_run || stood_still(100ms));
+        EXPECT_TRUE(has_run) << repeat_if_stalled(100ms);
         const auto is_dropped = [&] {
             return server_.cli({"CLIENT", "LIST"}).find("addr=127.") == std::string::npos;
         };
@@ -133,7 +133,7 @@ TEST_P(Orphans, none_of_an_acquire_that_is_given_up_in_a_stall_before_the_proces
         std::error_code error;
         static_cast<void>(locks.try_acquire(key_, {.ttl = 1h}, error));
     });
-    EXPECT_TRUE(!is_taken() || stood_still(100ms));
+    EXPECT_FALSE(is_taken()) << repeat_if_stalled(100ms);
 }
 
 TEST_P(Orphans, none_of_a_release_that_follows_an_unanswered_refresh_before_the_process_ends) {
@@ -146,7 +146,7 @@ TEST_P(Orphans, none_of_a_release_that_follows_an_unanswered_refresh_before_the_
         locks.refresh(token, 1h, error);
         locks.release(token, error);
     });
-    EXPECT_TRUE(!is_taken() || stood_still(100ms));
+    EXPECT_FALSE(is_taken()) << repeat_if_stalled(100ms);
 }
 
 TEST_P(Orphans, none_of_a_last_release_that_a_stalled_server_reads_after_the_client_has_ended) {
@@ -162,7 +162,7 @@ TEST_P(Orphans, none_of_a_last_release_that_a_stalled_server_reads_after_the_cli
     }
     runtime->end();
     server_.resume();
-    EXPECT_TRUE(gone(server_, "lock:" + key_, 1s + slack) || stood_still(100ms));
+    EXPECT_TRUE(gone(server_, "lock:" + key_, 1s + slack)) << repeat_if_stalled(100ms);
 }
 
 TEST_P(Orphans, none_of_an_acquire_that_is_given_up_in_a_partition_before_the_client_ends) {

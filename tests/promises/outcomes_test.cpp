@@ -84,15 +84,15 @@ TEST_P(Outcomes, of_refresh_and_release_keep_what_is_certain_and_can_be_tried_ag
     lose_a_reply();
     EXPECT_THROW(locks.refresh(token, 60s), ConnectionError);
     EXPECT_EQ(token.valid_until(), valid_until) << "the lease is what it was";
-    EXPECT_TRUE(locks.refresh(token, 60s, error) || stood_still(200ms)) << error.message();
-    EXPECT_TRUE(token.valid_until() > valid_until || error);
+    ASSERT_TRUE(locks.refresh(token, 60s, error)) << repeat_if_stalled(200ms) << error.message();
+    EXPECT_GT(token.valid_until(), valid_until);
 
     warm_up(locks);
     lose_a_reply();
     EXPECT_FALSE(locks.release(token, error));
     EXPECT_EQ(error, make_error_code(Errc::no_answer)) << error.message();
     EXPECT_FALSE(locks.refresh(token, 60s)) << "its release may come into effect at any time";
-    EXPECT_TRUE(locks.release(token, error) || stood_still(200ms)) << "the first attempt has done it";
+    EXPECT_TRUE(locks.release(token, error)) << repeat_if_stalled(200ms) << "the first attempt has done it";
     EXPECT_FALSE(servers_.is_taken());
 }
 

@@ -82,8 +82,8 @@ TEST_P(Quorum, takes_no_key_that_is_somebody_elses) {
     occupy_on(0);
     const Guard guard = locks.lock("k", {.ttl = 900ms, .wait_timeout = 10s});
     const TimePoint first_end = guard.valid_until();
-    EXPECT_TRUE(poll_until([&] { return guard.valid_until() > first_end + 900ms || stood_still(300ms); },
-                           in_the_end));
+    EXPECT_TRUE(poll_until([&] { return guard.valid_until() > first_end + 900ms; }, in_the_end))
+        << repeat_if_stalled(300ms);
     EXPECT_EQ(servers_[0].server.cli({"GET", "lock:k"}), "stranger");
 }
 

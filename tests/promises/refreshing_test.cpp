@@ -33,7 +33,7 @@ TEST_P(Refreshing, leaves_nothing_behind_a_release_though_the_link_is_slow_and_u
         ASSERT_TRUE(!guard.release(error) || !servers_.is_taken());
     }
     let_pass(60ms);
-    EXPECT_TRUE(!servers_.is_taken() || stood_still(50ms));
+    EXPECT_TRUE(servers_.all_lose("k", slack));
 }
 
 // redisson/redisson#3194
@@ -46,7 +46,7 @@ TEST_P(Refreshing, of_a_later_tenure_does_not_suffer_from_the_loss_of_an_earlier
     }
     const Guard guard = locks.lock("k", {.ttl = 900ms, .wait_timeout = 5s});
     for (const TimePoint end = within(1s); SteadyClock::now() < end; let_pass(5ms)) {
-        ASSERT_TRUE((servers_.ttl_left() > 0ms && guard.held()) || stood_still(100ms));
+        ASSERT_TRUE(servers_.ttl_left() > 0ms && guard.held()) << repeat_if_stalled(100ms);
     }
 }
 
@@ -56,9 +56,9 @@ TEST_P(Refreshing, of_one_thread_is_not_disturbed_by_another_one_with_the_same_n
     share_out(3, 2, [&](std::size_t) {
         const Guard guard = locks.lock("k", {.ttl = 300ms, .wait_timeout = 20s});
         let_pass(350ms);
-        EXPECT_TRUE(guard.held() || stood_still(100ms));
+        EXPECT_TRUE(guard.held()) << repeat_if_stalled(100ms);
     });
-    EXPECT_TRUE(observer_.count(Kind::lost) == 0 || stood_still(100ms));
+    EXPECT_EQ(observer_.count(Kind::lost), 0U) << repeat_if_stalled(100ms);
 }
 
 // mike-marcacci/node-redlock#299
@@ -68,10 +68,10 @@ TEST_P(Refreshing, counts_from_the_attempt_that_won_and_not_from_the_wait) {
     holder.acquire("k", {.ttl = 600ms, .wait_timeout = 10s, .limit = 1});
     const Guard guard = waiter.lock("k", {.ttl = 600ms, .wait_timeout = 10s});
     const Duration left = guard.remaining();
-    EXPECT_GT(left, 600ms - slack);
+    EXPECT_LT(600ms - left, slack);
     EXPECT_LE(left, 594ms - 2ms);
     let_pass(650ms);
-    EXPECT_TRUE(guard.held() || stood_still(200ms)) << "its refresher works from there";
+    EXPECT_TRUE(guard.held()) << repeat_if_stalled(200ms) << "its refresher works from there";
 }
 
 // spring-projects/spring-integration#10446
@@ -141,9 +141,8 @@ TEST_P(TransientTrouble, shorter_than_the_lease_loses_nothing) {
     }
     const TimePoint end = guard.valid_until();
     EXPECT_TRUE(poll_until([&] { return guard.valid_until() != end || !guard.held(); }, in_the_end));
-    if (stood_still(200ms)) return;
+    ASSERT_TRUE(guard.held()) << repeat_if_stalled(200ms);
     EXPECT_TRUE(observer_.await(Kind::refreshed));
-    EXPECT_TRUE(guard.held());
     EXPECT_FALSE(guard.stop_token().stop_requested());
     EXPECT_EQ(observer_.count(Kind::lost), 0U);
     std::error_code error;
@@ -158,7 +157,7 @@ TEST_P(TransientTrouble, longer_than_the_lease_loses_it_once_and_in_time) {
         const auto trouble = begin_trouble();
         ASSERT_TRUE(observer_.await(Kind::lost));
         EXPECT_FALSE(guard.held());
-        EXPECT_LE(SteadyClock::now(), guard.valid_until() + slack);
+        EXPECT_LE(SteadyClock::now() - guard.valid_until(), slack);
         std::error_code error;
         EXPECT_FALSE(guard.release(error)) << "not ours any more, or an error: never success";
     }

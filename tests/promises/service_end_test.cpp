@@ -70,7 +70,7 @@ TEST_P(ServiceEnd, leaves_nothing_of_an_acquire_in_flight) {
     locks->start_waiter("k", {.ttl = 5min, .hold_at_least = 5min});
     ASSERT_TRUE(servers_.all_get());
     end_service(locks);
-    EXPECT_TRUE(stood_still(200ms) || servers_.become_empty(in_the_end));
+    EXPECT_TRUE(servers_.become_empty(in_the_end)) << repeat_if_stalled(200ms);
 }
 
 TEST_P(ServiceEnd, does_the_releases_that_destructors_start_during_it) {

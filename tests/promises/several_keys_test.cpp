@@ -121,7 +121,7 @@ TEST_P(SeveralKeys, are_taken_again_if_one_is_lost_during_the_wait) {
     EXPECT_TRUE(observer_.await(Kind::lost));
     servers_.command({"DEL", "lock:z"});
     const Guard both = result.get();
-    EXPECT_TRUE((both.held() && servers_.is_taken("a") && servers_.is_taken("z")) || stood_still(300ms));
+    EXPECT_TRUE(both.held() && servers_.is_taken("a") && servers_.is_taken("z")) << repeat_if_stalled(300ms);
 }
 
 TEST_P(SeveralKeys, fail_if_one_is_lost_and_the_wait_is_over) {
@@ -131,7 +131,7 @@ TEST_P(SeveralKeys, fail_if_one_is_lost_and_the_wait_is_over) {
     const LockOptions brief{.ttl = 500ms, .auto_refresh = false, .hold_at_least = 5min};
     std::error_code error;
     EXPECT_FALSE(locks.try_lock_all(keys, brief, error));
-    EXPECT_TRUE(error == Errc::lease_lost || stood_still(100ms)) << error.message();
+    EXPECT_EQ(error, Errc::lease_lost) << repeat_if_stalled(100ms) << error.message();
     EXPECT_TRUE(servers_.become_empty(in_the_end));
 }
 
@@ -274,14 +274,12 @@ TEST_P(KeysInBatches, are_taken_in_two_round_trips_and_released_in_two) {
         EXPECT_TRUE(taken_become(keys_.size()));
         servers_.heal();
         std::optional all{taking.get()};
-        const TimePoint begun = SteadyClock::now();
         auto ending = with_replies_until(Kind::released, [&] {
             EXPECT_TRUE(by_destructor || all->release());
             all.reset();
         });
         // A destructor has 5 s, so it sends fewer than 16 keys after a round trip of over 156 ms.
-        const bool was_slow = by_destructor && SteadyClock::now() - begun > 100ms;
-        EXPECT_TRUE(was_slow || taken_become(0) || (by_destructor && stood_still(50ms)));
+        EXPECT_TRUE(taken_become(0)) << repeat_if_stalled(25ms);
         servers_.heal();
         ending.get();
         EXPECT_TRUE(servers_.become_empty(in_the_end));
@@ -384,7 +382,7 @@ TEST_P(SeveralKeys, succeed_though_the_wait_ends_during_a_try) {
     auto result = std::async(std::launch::async, [&] {
         return locks.lock_all({"a", "b"}, {.ttl = 1h, .wait_timeout = 200ms});
     });
-    EXPECT_TRUE(observer_.await(Kind::failed) || stood_still(100ms));
+    EXPECT_TRUE(observer_.await(Kind::failed)) << repeat_if_stalled(100ms);
     servers_.heal();
     EXPECT_TRUE(result.get().held());
 }

@@ -37,9 +37,9 @@ namespace kunci::test {
 template <typename Predicate>
 bool poll_until(Predicate done, const Patience& longest_wait,
                 std::chrono::milliseconds pause = std::chrono::milliseconds{1}) {
-    const auto start = std::chrono::steady_clock::now();
+    const TimePoint start = SteadyClock::now();
     while (true) {
-        const bool last = std::chrono::steady_clock::now() - start >= longest_wait.now();
+        const bool last = longest_wait.is_over(start);
         if (done()) return true;
         if (last) return false;
         ::poll(nullptr, 0, static_cast<int>(pause.count()));

@@ -1,104 +1,61 @@
 #pragma once
 
+#include "repeat_if_stalled.hpp"
 #include "stall_meter.hpp"
 
 #include <stdlib.h>
 
 #include <chrono>
-#include <optional>
 #include <ostream>
 
 namespace kunci::test {
 
-/// For an emulator, which is slow without standing still.
+/// For an emulator, which is slow without stalling.
 inline const std::chrono::seconds extra_slack = []() noexcept {
     const char* const given = ::getenv("KUNCI_TEST_EXTRA_SLACK_SECONDS");
     return std::chrono::seconds{given != nullptr ? ::strtol(given, nullptr, 10) : 0};
 }();
 
-/// How much later than in theory something may happen: a fixed part, and the longest time that this process has stood
-/// still, as far as is known at the moment of the comparison. A machine that stands still for a second so fails no
-/// test, and one that does not allows it nothing.
-class Slack {
+/// An upper bound on real time: `EXPECT_LT(took, 300ms + slack)`. Such an assertion needs no `repeat_if_stalled`,
+/// because the bound adds that to the message of a failure.
+class Bound {
   public:
-    explicit constexpr Slack(std::chrono::milliseconds fixed) : fixed_{fixed} {}
+    explicit constexpr Bound(Duration time) : time_{time} {}
 
-    [[nodiscard]] constexpr std::chrono::milliseconds fixed() const { return fixed_; }
-    [[nodiscard]] std::chrono::milliseconds now() const {
-        return fixed_ + extra_slack +
-               std::chrono::ceil<std::chrono::milliseconds>(StallMeter::instance().longest());
+    [[nodiscard]] Duration time() const { return time_ + extra_slack; }
+
+    friend constexpr Bound operator+(Duration time, Bound bound) { return Bound{time + bound.time_}; }
+    friend bool operator<(Duration took, Bound bound) { return took < bound.time(); }
+    friend bool operator<=(Duration took, Bound bound) { return took <= bound.time(); }
+    friend std::ostream& operator<<(std::ostream& out, Bound bound) {
+        // Far below the slack, because a busy machine has many short stalls in a row.
+        constexpr std::chrono::milliseconds least_stall{25};
+        return out << bound.time().count() << " ns " << repeat_if_stalled(least_stall);
     }
 
   private:
-    std::chrono::milliseconds fixed_;
+    Duration time_;
 };
 
-/// For a busy machine with a sanitizer. The only such figure.
-inline constexpr Slack slack{std::chrono::milliseconds{500}};
-/// Where the least or the median of several is compared.
-inline constexpr Slack standstill{std::chrono::milliseconds{0}};
+/// How much later than in theory something may happen, on a busy machine with a sanitizer. The only such figure.
+inline constexpr Bound slack{std::chrono::milliseconds{500}};
 
-/// Measuring begins with the program.
-inline const StallMeter& stall_meter = StallMeter::instance();
-
-/// Whether this process has stood still for so long that what it wanted to see may not have been there to be seen.
-[[nodiscard]] inline bool stood_still(std::chrono::nanoseconds least) {
-    return StallMeter::instance().longest() >= least;
-}
-
-/// An upper bound on a time: `300ms + slack`. How much slack there is, is known when it is compared.
-class Bound {
-  public:
-    Bound(Slack more) : more_{more} {}  // NOLINT: implicit, slack alone is a bound
-    Bound(std::chrono::nanoseconds time, Slack more) : time_{time}, more_{more} {}
-
-    [[nodiscard]] std::chrono::nanoseconds now() const { return time_ + more_.now(); }
-
-  private:
-    std::chrono::nanoseconds time_{0};
-    Slack more_;
-};
-
-inline bool operator<(std::chrono::nanoseconds took, const Bound& bound) {
-    return took < bound.now();
-}
-inline bool operator<=(std::chrono::nanoseconds took, const Bound& bound) {
-    return took <= bound.now();
-}
-inline std::ostream& operator<<(std::ostream& out, const Bound& bound) {
-    return out << bound.now().count() << " ns";
-}
-
-/// For how long to wait for something: a time, or a bound, which grows while the process stands still.
+/// For how long to wait for a condition. With a `Bound`, the longest stall during the wait does not count.
 class Patience {
   public:
     template <typename Rep, typename Period>
     Patience(std::chrono::duration<Rep, Period> time) : time_{time} {}  // NOLINT: implicit, any time will do
-    Patience(Bound bound) : bound_{bound} {}                            // NOLINT: implicit, or any bound
-    Patience(Slack more) : bound_{more} {}                              // NOLINT: implicit
+    Patience(Bound bound) : time_{bound.time()}, skips_stall_{true} {}  // NOLINT: implicit, or any bound
 
-    [[nodiscard]] std::chrono::nanoseconds now() const { return bound_ ? bound_->now() : time_; }
+    [[nodiscard]] bool is_over(TimePoint wait_begun) const {
+        const Duration waited = SteadyClock::now() - wait_begun;
+        if (waited < time_) return false;
+        return !skips_stall_ || waited - stall_meter.longest_since(wait_begun) >= time_;
+    }
 
   private:
-    std::chrono::nanoseconds time_{0};
-    std::optional<Bound> bound_;
+    Duration time_;
+    bool skips_stall_ = false;
 };
-
-template <typename Rep, typename Period>
-[[nodiscard]] Bound operator+(std::chrono::duration<Rep, Period> time, Slack more) {
-    return {time, more};
-}
-
-/// A lower bound on what is left of a time that runs.
-template <typename Rep, typename Period>
-[[nodiscard]] std::chrono::nanoseconds operator-(std::chrono::duration<Rep, Period> time, Slack more) {
-    return time - more.now();
-}
-
-/// The last instant at which something may happen. REQUIRES: it has happened, or should have.
-template <typename AnyClock, typename Span>
-[[nodiscard]] auto operator+(std::chrono::time_point<AnyClock, Span> at, Slack more) {
-    return at + std::chrono::nanoseconds{more.now()};
-}
 
 }  // namespace kunci::test

@@ -32,12 +32,16 @@ class StallMeter {
         return meter;
     }
 
-    /// The longest so far, the one that goes on now included.
-    [[nodiscard]] Duration longest() const {
+    /// The longest stall, or part of one, since `start`. A stall that goes on now is included.
+    [[nodiscard]] Duration longest_since(TimePoint start) const {
         // A forked child does without the mutex. A thread of the parent may have held it at the fork.
-        if (::getpid() != home_) return longest_;
+        if (::getpid() != home_) return Duration::zero();
         const std::lock_guard lock{mutex_};
-        return std::max(longest_, lateness(std::ranges::min(last_beats_), SteadyClock::now()));
+        const auto length_of = [&](const Stall& stall) { return stall.to - std::max(stall.from, start); };
+        const Stall current{std::ranges::min(last_beats_) + beat, SteadyClock::now()};
+        Duration longest = std::max<Duration>(length_of(current), Duration::zero());
+        for (const Stall& each : stalls_) longest = std::max<Duration>(longest, length_of(each));
+        return longest;
     }
 
     /// Those of more than 10 ms that have ended. REQUIRES: this is no forked child.
@@ -84,22 +88,18 @@ class StallMeter {
             const TimePoint now = SteadyClock::now();
             const std::lock_guard lock{mutex_};
             TimePoint& last = last_beats_[index];
-            const Duration late = lateness(last, now);
-            longest_ = std::max(longest_, late);
-            if (late > worth_noting) stalls_.push_back({last + beat, now});
+            if (now - last - beat > worth_noting) stalls_.push_back({last + beat, now});
             last = now;
         }
-    }
-
-    [[nodiscard]] static Duration lateness(TimePoint last_beat, TimePoint now) {
-        return std::max<Duration>(now - last_beat - beat, Duration::zero());
     }
 
     const pid_t home_ = ::getpid();
     mutable std::mutex mutex_;
     std::vector<TimePoint> last_beats_;  // guarded by mutex_
-    Duration longest_{0};                // guarded by mutex_
     std::vector<Stall> stalls_;          // guarded by mutex_
 };
+
+/// Measuring begins with the program.
+inline const StallMeter& stall_meter = StallMeter::instance();
 
 }  // namespace kunci::test

@@ -3,7 +3,7 @@ kunci_add_test_program(kunci_portable_tests HEADER_ONLY
     unit/detail/os_test.cpp unit/detail/process_mark_test.cpp unit/testing/fiber_test.cpp)
 set_target_properties(kunci_portable_tests PROPERTIES UNITY_BUILD ON)
 target_compile_definitions(kunci_portable_tests PRIVATE KUNCI_OS_PORTABLE)
-target_link_libraries(kunci_portable_tests PRIVATE GTest::gtest GTest::gtest_main)
+kunci_use_gtest(kunci_portable_tests)
 kunci_add_test(systems.portable_calls LABEL systems COMMAND kunci_portable_tests)
 
 if(NOT KUNCI_SANITIZE)  # which calls madvise itself

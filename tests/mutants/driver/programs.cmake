@@ -8,7 +8,7 @@ function(kunci_add_program_for file)
     string(REPLACE / _ target ${target})
     string(REPLACE / _ suite kunci_${folder}_tests)
     kunci_add_test_program(${target} "tests/${file}")
-    target_link_libraries(${target} PRIVATE GTest::gtest GTest::gtest_main)
+    target_link_libraries(${target} PRIVATE kunci_gtest_main)
     target_compile_definitions(${target} PRIVATE "$<TARGET_PROPERTY:${suite},COMPILE_DEFINITIONS>")
     # Those macros are paths from the folder of the suites.
     set_target_properties(${target} PROPERTIES RUNTIME_OUTPUT_DIRECTORY "${PROJECT_BINARY_DIR}/tests")
@@ -27,7 +27,6 @@ function(kunci_split_library)
 endfunction()
 
 function(kunci_add_mutated_programs)
-    find_package(GTest REQUIRED)  # tests/ has found it only for itself
     kunci_split_library()
     foreach(file IN LISTS KUNCI_MUTATED_TEST_FILES)
         kunci_add_program_for(${file})

@@ -152,8 +152,8 @@ def defaults(rig: Rig) -> None:
     rig.let_fault_last(35)
     healed = heal_and_watch(rig, deployment, host, clients)
     await_each(clients, Kind.GRANT, since=healed)
-    refusals = records_of(clients, Kind.BUSY, since=healed + RECOVERY + rig.report.stall)
-    rig.report.count("calls refused though nobody held the lock", len(refusals), 0)
+    last_refusal = max((each.at for each in records_of(clients, Kind.BUSY, since=healed)), default=healed)
+    rig.report.time("calls refused though nobody held the lock", last_refusal - healed, RECOVERY)
 
 
 Scenario("ghosts").plays(requests_lost, Single)

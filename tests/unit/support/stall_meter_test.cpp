@@ -1,14 +1,13 @@
 #include "support/stall_meter.hpp"
 
+#include "support/child_process.hpp"
 #include "support/process_facts.hpp"
 #include "support/slack.hpp"
+#include "support/stand_still.hpp"
 
 #include <gtest/gtest.h>
-#include <poll.h>
-#include <signal.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
+#include <algorithm>
 #include <chrono>
 #include <stop_token>
 #include <thread>
@@ -18,58 +17,43 @@ namespace {
 
 using namespace std::chrono_literals;
 
-/// Stops this process, and lets a child continue it after a while. How soon it stops is up to the machine, so half of
-/// the time is what is certain.
-void stand_still(std::chrono::milliseconds time) {
-    const pid_t self = ::getpid();
-    const pid_t child = ::fork();
-    if (child == 0) {
-        ::kill(self, SIGSTOP);
-        ::poll(nullptr, 0, static_cast<int>(time.count()));
-        ::kill(self, SIGCONT);
-        ::_exit(0);
-    }
-    ::waitpid(child, nullptr, 0);
-}
-
 TEST(StallMeter, measures_for_how_long_this_process_stood_still) {
     const TimePoint before = SteadyClock::now();
-    const Duration earlier = StallMeter::instance().longest();
     stand_still(150ms);
-    EXPECT_GE(StallMeter::instance().longest(), 75ms);  // that just now is included already
-    EXPECT_LE(StallMeter::instance().longest(), earlier + (SteadyClock::now() - before));
-    EXPECT_TRUE(stood_still(75ms));
-    EXPECT_FALSE(stood_still(1h));
-    const auto noted = [] {
-        for (const auto& each : StallMeter::instance().stalls()) {
-            if (each.to - each.from >= 75ms) return true;
-        }
-        return false;
-    };
-    while (!noted()) ::poll(nullptr, 0, 1);
+    const Duration longest = stall_meter.longest_since(before);
+    EXPECT_GE(longest, 75ms);
+    EXPECT_LE(longest, SteadyClock::now() - before);
+    const auto is_long = [](const StallMeter::Stall& stall) { return stall.to - stall.from >= 75ms; };
+    EXPECT_TRUE(poll_until([&] { return std::ranges::any_of(stall_meter.stalls(), is_long); }, 1min));
+}
+
+TEST(StallMeter, leaves_out_an_earlier_stall) {
+    stand_still(150ms);
+    const TimePoint after = SteadyClock::now();
+    const Duration longest = stall_meter.longest_since(after);
+    EXPECT_LE(longest, SteadyClock::now() - after);
 }
 
 TEST(StallMeter, answers_in_a_child_that_was_forked_while_another_thread_used_it) {
     const std::jthread user{[](const std::stop_token& stop) {
-        while (!stop.stop_requested()) static_cast<void>(StallMeter::instance().longest());
+        while (!stop.stop_requested()) static_cast<void>(stall_meter.longest_since({}));
     }};
     for (int round = 0; round < 20; ++round)
-        ASSERT_TRUE(holds_in_child([] { return StallMeter::instance().longest() < 24h; })) << round;
+        ASSERT_TRUE(holds_in_child([] { return stall_meter.longest_since({}) < 24h; })) << round;
 }
 
-TEST(Slack, grows_by_the_longest_stall_when_it_is_compared) {
-    const Bound bound = 100ms + slack;
-    const Patience patience = 100ms + standstill;
-    EXPECT_LT(600ms, 600ms + slack);
+TEST(Bound, does_not_grow_by_a_stall) {
     stand_still(150ms);
-    EXPECT_GE(bound.now(), 100ms + 500ms + 75ms);
-    EXPECT_GE(patience.now(), 100ms + 75ms);
-    EXPECT_LT(670ms, bound);
-    EXPECT_FALSE(24h < bound);
-    EXPECT_EQ(Patience{3s}.now(), 3s) << "a time stays what it is";
-    const TimePoint at{};
-    EXPECT_GE(at + slack, at + 575ms);
-    EXPECT_LE(10s - slack, 10s - 575ms);
+    EXPECT_TRUE(599ms + extra_slack < 100ms + slack);
+    EXPECT_FALSE(600ms + extra_slack < 100ms + slack);
+}
+
+TEST(Patience, of_a_bound_does_not_count_a_stall_during_the_wait) {
+    const TimePoint begun = SteadyClock::now();
+    stand_still(150ms);
+    EXPECT_TRUE(Patience{100ms}.is_over(begun));
+    ASSERT_TRUE(poll_until([&] { return Patience{Bound{200ms}}.is_over(begun); }, 1min));
+    EXPECT_GE(SteadyClock::now() - begun, 200ms + 75ms);
 }
 
 }  // namespace
