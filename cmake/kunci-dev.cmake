@@ -2,6 +2,7 @@
 
 set(KUNCI_SANITIZE "" CACHE STRING "Sanitizer of the tests: empty, address (with undefined behaviour), thread")
 set_property(CACHE KUNCI_SANITIZE PROPERTY STRINGS "" address thread)
+option(KUNCI_COVERAGE "With clang++: count how often each line runs, in the folder profiles of the build" OFF)
 option(KUNCI_BRIEF_TESTS "Shorten the tests that repeat one thing: campaigns, seeds and rounds" OFF)
 
 # kunci_check_arguments(<keyword>...): after cmake_parse_arguments(arg), an error for an unknown word or a missing keyword.
@@ -62,6 +63,22 @@ if(KUNCI_SANITIZE AND CMAKE_CXX_COMPILER_ID MATCHES "Clang")  # the tests ask fo
 endif()
 target_compile_options(kunci_dev_settings INTERFACE ${kunci_sanitizers})
 target_link_options(kunci_dev_settings INTERFACE ${kunci_sanitizers})
+
+if(KUNCI_COVERAGE)
+    if(NOT CMAKE_CXX_COMPILER_ID MATCHES "Clang")
+        message(FATAL_ERROR "kunci: KUNCI_COVERAGE needs clang++; see cmake/configs/coverage.cmake")
+    endif()
+    # All processes of a program (%m) count in one mapped file (%c). So a process that forks or is killed counts too.
+    set(kunci_profile "-fprofile-instr-generate=${PROJECT_BINARY_DIR}/profiles/%m%c.profraw")
+    target_compile_options(kunci_dev_settings INTERFACE
+        "${kunci_profile}" -fcoverage-mapping -fprofile-update=atomic "SHELL:-mllvm -runtime-counter-relocation"
+        "-fprofile-list=${PROJECT_BINARY_DIR}/counted-sources.txt")
+    # Counters in the tests and in the standard library would only slow the tests down.
+    file(CONFIGURE OUTPUT counted-sources.txt CONTENT "src:*include/kunci/*\nsrc:*examples/kunci/*\n")
+    target_link_options(kunci_dev_settings INTERFACE "${kunci_profile}")
+    # In the command too: llvm-cov adds up the counts of a function only if its code is the same in each program.
+    target_compile_definitions(kunci_dev_settings INTERFACE KUNCI_ASSERTIONS)
+endif()
 
 # A sanitizer's shadow memory has no room where the kernel spreads addresses more than it expects. So its programs start
 # through setarch, unless a container forbids that. Before CMake 3.29, only an "emulator" can stand before each test.

@@ -10,9 +10,19 @@ computing=$(nproc) waiting=$(($(nproc) * 3))
 declare -A folder_of jobs_of labels_of targets_of
 by_labels() { folder_of[$1]=$2 jobs_of[$1]=$3 labels_of[$1]=$4 targets_of[$1]=${*:5}; }
 
-# What depends on the user's kernel, libraries and redis-server.
-by_labels here gcc "$waiting" 'conformance integration promises faults command' \
-    kunci_{conformance,integration,promises,faults,command}_tests
+# A part may narrow its labels down by a regular expression for the names of the tests.
+declare -A only_names except_names
+
+# What depends on the user's kernel, libraries and redis-server. `variants` has the tests that repeat others: over TLS,
+# on further forms of client and lock, and for each trouble on five servers.
+for each in here variants; do
+    by_labels $each gcc "$waiting" 'conformance integration promises faults' \
+        kunci_{conformance,integration,promises,faults}_tests
+done
+only_names[variants]='^[a-z]+-over-tls\.|^faults\.With/RedlockOnFive\.'
+only_names[variants]+='|^promises\..*/(own_refresher|(asio|callback)_redlock|[a-z_]+_(reader|semaphore))[^.]*$'
+except_names[here]=${only_names[variants]}
+by_labels command gcc "$waiting" command kunci_command_tests
 by_labels internals gcc "$waiting" 'unit async memory matrix' kunci_{unit,async,memory,matrix}_tests
 by_labels campaign gcc "$waiting" campaign kunci_campaign
 # With the program of the next part, because each of the two keeps only one core busy.
@@ -40,12 +50,20 @@ by_labels asan_faults asan "$waiting" 'faults campaign' kunci_faults_tests kunci
 by_labels asan_simulation asan "$computing" 'simulation search fencing_search' \
     kunci_{simulation_tests,simulate,fencing_search}
 by_labels fuzz asan "$computing" fuzz kunci_fuzzers
+# For CI: the classes with threads, the callback client, and the promises of both clients that have threads of their own.
+by_labels tsan_core tsan "$waiting" 'unit async promises' kunci_{unit,async,promises}_tests
+only_names[tsan_core]='^unit\.|^async\.[A-Za-z]*Callback|^promises\..*/(blocking|callback)$|Quorum.*/blocking_redlock$'
 by_labels tsan_threads tsan "$waiting" 'unit faults campaign systems' kunci_{unit,faults,portable}_tests kunci_campaign
 by_labels tsan_clients tsan "$waiting" 'conformance integration async matrix' \
     kunci_{conformance,integration,async,matrix}_tests
 by_labels tsan_promises tsan "$waiting" promises kunci_promises_tests
 # What users compile. The sanitizers' parts build and run the other tests with clang++, with all warnings.
 by_labels clang clang "$computing" 'usage compile_fail' kunci_usage kunci_static_tests kunci_simulate
+# The suites of CI that run the library or the command.
+by_labels coverage coverage "$waiting" \
+    'conformance integration promises faults command unit async memory matrix campaign search released network_core' \
+    kunci_{conformance,integration,promises,faults,command,unit,async,memory,matrix}_tests \
+    kunci_{campaign,simulate,released,network_worker}
 
 # ---- the build folders ----
 
@@ -99,7 +117,7 @@ build_by_labels() { # PART
     read -ra targets <<<"${targets_of[$1]}"
     configure "$folder"
     cmake --build "$root/build/$folder" --target "${targets[@]}"
-    [[ $strict = OFF || $folder = clang ]] || check_that_parts_cover "$folder"
+    [[ $strict = OFF || $folder =~ ^(clang|coverage)$ ]] || check_that_parts_cover "$folder"
 }
 
 build_part() {
@@ -127,6 +145,9 @@ build_part() {
         build_by_labels simulation
         build_by_labels clang
         ;;
+    coverage)
+        brief=ON build_by_labels coverage # as in CI
+        ;;
     *) build_by_labels "$part" ;;
     esac
 }
@@ -150,7 +171,16 @@ test_by_labels() {
     for label in $labels; do
         grep -qx "$label" <<<"$known" || die "no test of build/$folder has the label $label"
     done
-    ctest_in "$folder" -j "${jobs_of[$part]}" -L "^(${labels// /|})\$"
+    ctest_of_part -j "${jobs_of[$part]}" -L "^(${labels// /|})\$"
+}
+ctest_of_part() { ctest_in "${folder_of[$part]}" -R "${only_names[$part]:-.}" -E "${except_names[$part]:-^$}" "$@"; }
+
+measure_coverage() {
+    local status=0
+    rm -rf "$root/build/coverage/profiles"
+    test_by_labels || status=1
+    aloud bash "$root/cmake/report-coverage.sh" "$root/build/coverage"
+    return "$status"
 }
 
 # aloud COMMAND...: for one whose whole output is of interest. Descriptor 3 is the output of tests/run.
@@ -185,6 +215,7 @@ test_part() {
     tidy_tests) ctest_in lint -j "$computing" -L '^lint$' -E '^lint.clang_tidy.examples/' ;;
     matrix) KUNCI_MATRIX_BUILD=$root/build/gcc run_script matrix "${KUNCI_MATRIX_FOLDER:-}" ;;
     compilers) run_script compilers "${KUNCI_COMPILERS_FOLDER:-}" ;;
+    coverage) measure_coverage ;;
     oldest) run_script oldest '' ;;
     systems_*) run_script systems "${KUNCI_SYSTEMS_FOLDER:-}" "${part#systems_}" ;;
     *) test_by_labels ;;
@@ -204,7 +235,7 @@ test_for_long() {
         esac
     done
     case $part in
-    here) KUNCI_TEST_FIRINGS=200 ctest_in gcc -R 'Cron.*firing' ;;
+    command) KUNCI_TEST_FIRINGS=200 ctest_in gcc -R 'Cron.*firing' ;;
     campaign) # an hour; the seed is new each time, and printed with what it found
         for servers in 1 5; do
             aloud "$repeat_after_stall" "$programs/kunci_campaign" --servers "$servers" --seconds 140 --seed "$(date +%s)"
@@ -221,4 +252,4 @@ test_for_long() {
     fuzz) aloud "$root/tests/fuzz/run" 1800 ;;
     esac
 }
-repeat_label() { ctest_in "${folder_of[$part]}" -j "$computing" -L "^$1\$" --repeat "until-fail:$2"; } # LABEL TIMES
+repeat_label() { ctest_of_part -j "$computing" -L "^$1\$" --repeat "until-fail:$2"; } # LABEL TIMES
