@@ -16,6 +16,10 @@ set(released_without_redis
     ab1d898_leader.cpp
     ab1d898_numbers.cpp
     ab1d898_options.cpp
+    c4a466b_numbers.cpp
+    c4a466b_options.cpp
+    c4a466b_own_connection.cpp
+    c4a466b_simulation.cpp
     c5b4313_headers.cpp
     c5b4313_numbers.cpp
     c5b4313_options.cpp)
@@ -28,6 +32,8 @@ set(released_with_hiredis
     aa1be34_addresses.cpp
     ab1d898_addresses.cpp
     ab1d898_calls.cpp
+    c4a466b_addresses.cpp
+    c4a466b_headers.cpp
     c5b4313_addresses.cpp
     c5b4313_own_names.cpp)
 set(released_with_redis
@@ -42,6 +48,10 @@ set(released_with_redis
     ab1d898_several_keys.cpp
     ab1d898_shared.cpp
     ab1d898_storage.cpp
+    c4a466b_admin.cpp
+    c4a466b_callbacks.cpp
+    c4a466b_locking.cpp
+    c4a466b_storage.cpp
     c5b4313_cluster.cpp
     c5b4313_event_loop.cpp
     c5b4313_hand_off.cpp
@@ -90,7 +100,7 @@ foreach(file IN LISTS released_header_only)
     kunci_add_test(released.${name} LABEL released COMMAND $<TARGET_FILE:kunci_released_${name}>)
 endforeach()
 
-set(released_scripts 9e9e210_command.sh ab1d898_command.sh c5b4313_command.sh)
+set(released_scripts 9e9e210_command.sh ab1d898_command.sh c4a466b_command.sh c5b4313_command.sh)
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" ${released_scripts})
 if(TARGET kunci_command)
     add_dependencies(kunci_released kunci_command)
