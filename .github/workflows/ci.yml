@@ -35,19 +35,19 @@ jobs:
           apt-get update -qq
           apt-get install -y -qq --no-install-recommends bzip2 ca-certificates git zstd
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the campaign builds earlier releases from the history
-      - uses: mamba-org/setup-micromamba@v2 # for actionlint, Boost, and other servers and compilers
+      - uses: mamba-org/setup-micromamba@v3 # for actionlint, Boost, and other servers and compilers
         with:
           init-shell: none
-      - uses: actions/cache@v4 # compiled objects, and the passes of clang-tidy
+      - uses: actions/cache@v5 # compiled objects, and the passes of clang-tidy
         with:
           path: /var/cache/kunci
           key: ${{ matrix.command }}-${{ github.run_id }}
           restore-keys: ${{ matrix.command }}-
       - run: ${{ matrix.command }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: tests-log-${{ strategy.job-index }}
