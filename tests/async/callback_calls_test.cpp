@@ -127,8 +127,8 @@ TEST_F(CallbackCalls, of_an_empty_guard_end_inside_the_call) {
     EXPECT_FALSE(released.take());
 }
 
+#if KUNCI_TEST_CAN_FORK_AMONG_THREADS()
 TEST_F(CallbackCalls, in_a_forked_child_fail_inside_the_call) {
-    if (!can_fork_among_threads) return;
     const CallbackLockGuard guard = lock("k");
     EXPECT_TRUE(holds_in_child([&] {
         const Answer<CallbackLockGuard> locked;
@@ -138,6 +138,7 @@ TEST_F(CallbackCalls, in_a_forked_child_fail_inside_the_call) {
     }));
     EXPECT_TRUE(lock("other").held());
 }
+#endif
 
 TEST_F(CallbackCalls, that_wait_take_no_threads) {
     occupy("k");

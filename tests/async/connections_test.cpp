@@ -68,8 +68,8 @@ TEST_F(AsyncConnections, a_closed_connection_does_not_make_the_loop_spin) {
     EXPECT_LT(cpu_time() - before, 150ms);
 }
 
+#if KUNCI_TEST_DESCRIPTORS_CAN_RUN_OUT()
 TEST_F(AsyncConnections, with_few_descriptors_an_acquire_works_or_says_that_they_are_out) {
-    if (!descriptors_can_run_out) return;
     std::error_code error;
     for (std::size_t spare = 0; spare < 8; ++spare) {
         AsyncDistributedLock locks = loop_.client(server_.url());
@@ -82,6 +82,7 @@ TEST_F(AsyncConnections, with_few_descriptors_an_acquire_works_or_says_that_they
     }
     EXPECT_FALSE(error);
 }
+#endif
 
 TEST_F(AsyncConnections, a_password_is_sent_and_a_wrong_one_is_reported) {
     const RedisServer server{{"--requirepass", "secret"}};

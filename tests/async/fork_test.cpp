@@ -81,8 +81,8 @@ TEST_F(AsyncNotifiedFork, refuses_new_operations_in_the_child) {
     EXPECT_TRUE(loop_.await(locks_.release(token)));
 }
 
+#if KUNCI_TEST_CHILDREN_CAN_HAVE_THREADS()
 TEST_F(AsyncNotifiedFork, lets_the_child_make_a_client_of_its_own) {
-    if (!children_can_have_threads) return;
     const AsyncLockGuard guard = loop_.await(locks_.lock("k", lasting));
     in_child([&] {
         AsyncDistributedLock own = loop_.client(server_.url());
@@ -94,7 +94,6 @@ TEST_F(AsyncNotifiedFork, lets_the_child_make_a_client_of_its_own) {
 }
 
 TEST_F(AsyncNotifiedFork, lets_a_daemon_use_a_client_that_its_parent_has_only_made) {
-    if (!children_can_have_threads) return;
     in_child([&] {
         AsyncLockGuard guard = loop_.await(locks_.lock("k", lasting));
         EXPECT_TRUE(guard.held());
@@ -105,7 +104,6 @@ TEST_F(AsyncNotifiedFork, lets_a_daemon_use_a_client_that_its_parent_has_only_ma
 }
 
 TEST_F(AsyncNotifiedFork, cancels_the_work_though_another_thread_was_asking_a_guard) {
-    if (!children_can_have_threads) return;
     const AsyncLockGuard guard = loop_.await(locks_.lock("guard", lasting));
     bool has_begun = false;
     const Work work = [&](AsyncLockGuard&) {
@@ -120,5 +118,6 @@ TEST_F(AsyncNotifiedFork, cancels_the_work_though_another_thread_was_asking_a_gu
     }};
     for (int i = 0; i < 20 && !HasFailure(); ++i) in_child([&] { EXPECT_THROW(loop_.join(job), LeaseLost); });
 }
+#endif
 
 }  // namespace kunci::test::on_loop::forking

@@ -186,6 +186,8 @@ void judge_handovers(const Settings& settings, const FaultClass& faults, const H
 void judge_failovers(const Settings& settings, const FaultClass& faults, const History& history,
                      const Checker& checker, Gaps& gaps) {
     if (history.failovers.empty()) gaps.emplace_back("there was no failover");
+    if (checker.failover_times().grants_checked == 0)
+        gaps.emplace_back("no process had time for a new master");
     if (settings.markdown) return;
     std::size_t contended = 0;
     std::size_t lost = 0;
@@ -294,9 +296,10 @@ Checker checker_of(const History& history, const Tokens& tokens) {
     return Checker{history, tokens, (loss_delay + test::slack).time().count()};
 }
 
-/// Whether the rules are kept if their time limits leave out the stalls of the machine. Those never move a rule of
-/// exclusion or fencing.
-bool is_sound_but_for_stalls(History history, TimePoint begun) {
+/// Whether the rules are kept if their time limits leave out the stalls of the machine, and the time for which its
+/// threads have waited for a processor. Neither moves a rule of exclusion or fencing.
+bool is_sound_but_for_stalls(History history, const std::vector<Overload>& overloads, TimePoint begun) {
+    history.overloads = overloads;
     const auto instant = [](TimePoint at) { return at.time_since_epoch().count(); };
     for (const auto& each : test::stall_meter.stalls()) {
         history.pauses.push_back({every_process, instant(each.from), instant(each.to)});
@@ -336,6 +339,7 @@ Verdict run(const Settings& settings, const FaultClass& faults, const std::strin
     auto injected = disturb(world, faults, settings.time, settings.seed);
     world.settle();
     History history = world.history();
+    const std::vector<Overload> overloads = std::exchange(history.overloads, {});
     history.faults = std::move(injected);
     history.replies_lost = faults.replies_lost;
     history.longest_stall = (longest_stall_in(history) + test::slack).time().count();
@@ -343,7 +347,7 @@ Verdict run(const Settings& settings, const FaultClass& faults, const std::strin
     Checker checker = checker_of(history, tokens);
     auto violations = checker.check();
     const std::size_t due_to_stalls =
-        !violations.empty() && is_sound_but_for_stalls(history, begun) ? violations.size() : 0;
+        !violations.empty() && is_sound_but_for_stalls(history, overloads, begun) ? violations.size() : 0;
     judge_second_rounds(settings, faults, history, violations);
     Gaps gaps;
     if (history.tenures.size() < 20) gaps.emplace_back("hardly a lock was acquired");

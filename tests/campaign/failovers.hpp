@@ -104,9 +104,10 @@ class LostLocks {
 struct FailoverTimes {
     std::int64_t until_told = 0;     ///< From a switch until a guard that refreshes itself knew of its loss.
     std::int64_t until_granted = 0;  ///< From when a new master could grant locks until each process had one.
+    int grants_checked = 0;          ///< How often a process had the time to get a lock from a new master.
 };
 
-/// The promises for a failover. Each time limit grows by as much as the machine stood still. In a
+/// The promises for a failover. No time limit counts the pauses of the history. In a
 /// cluster, the limit is `failed_master_delay`.
 ///
 /// - A guard that refreshes itself knows of a lost lock within `failover_delay` of the switch.
@@ -185,6 +186,7 @@ class FailoverRule {
 
     void check_granted_again(const Failover& failover, int process) {
         if (!had_time_for_a_grant(failover, process)) return;
+        ++times_.grants_checked;
         const Tenure* first = nullptr;
         for (const Tenure& each : history_.tenures) {
             if (each.process != process || each.entered < failover.switched) continue;

@@ -85,7 +85,9 @@ TEST_F(Failover, of_a_killed_master_and_its_sentinel_keeps_the_locks_and_ignores
     const Seen seen = load.finish(change);
     expect_followed(seen);
     EXPECT_TRUE(seen.lost > 0 || seen.held_by_two == Span{});  // the kill may have come before a replication
-    EXPECT_TRUE(old_.executed("set") == 0 || !is_master(old_));  // it becomes a replica after about 10 s
+    const std::size_t sets = old_.executed("set");
+    ASSERT_TRUE(is_master(old_)) << repeat_if_stalled(500ms);  // it becomes a replica after about 10 s
+    EXPECT_EQ(sets, 0U);
 }
 
 TEST_F(Failover, of_a_hung_master_beside_a_hung_sentinel_keeps_the_locks_also_when_they_wake_up) {
@@ -168,10 +170,10 @@ TEST_F(Failover, is_not_undone_by_a_sentinel_that_lags_behind) {
     expect_followed(idle, change);
 
     group_.await_master_after(old_, 1);
-    int right = 0;
+    // In a stall, a new client may tire of waiting for the other sentinels.
     for (int i = 0; i < 5; ++i)
-        right += has(change.master, client(url).lock(std::to_string(i), lasting)) ? 1 : 0;
-    EXPECT_GE(right, 3) << "on a busy machine, a new client may tire of waiting for the others";
+        ASSERT_TRUE(has(change.master, client(url).lock(std::to_string(i), lasting)))
+            << repeat_if_stalled(25ms);
     let_pass(1200ms);  // each sentinel is asked once more
     expect_followed(load.finish(change));
     EXPECT_EQ(lock_clients_of(old_), 0U);

@@ -28,8 +28,8 @@ TEST(ForkedChild, finds_the_stop_token_of_its_parents_mutex_stopped) {
     EXPECT_FALSE(lost.stop_requested());
 }
 
+#if KUNCI_TEST_CAN_FORK_AMONG_THREADS()
 TEST(ForkedChild, is_told_the_loss_once_when_it_asks_the_guard) {
-    if (!can_fork_among_threads) return;
     const RedisServer server;
     RecordingObserver observer;
     auto locks = client(server, {.operation_timeout = 10s, .observer = &observer});
@@ -38,9 +38,10 @@ TEST(ForkedChild, is_told_the_loss_once_when_it_asks_the_guard) {
         return guard.stop_token().stop_requested() && !guard.held() && observer.count(Event::Kind::lost) == 1;
     }));
 }
+#endif
 
+#if KUNCI_TEST_CHILDREN_CAN_HAVE_THREADS()
 TEST(ForkedChild, keeps_no_connection_and_no_thread_when_its_lock_object_and_guards_are_gone) {
-    if (!children_can_have_threads) return;
     const RedisServer server;
     const std::size_t before = open_descriptors();
     std::optional locks{client(server)};
@@ -58,7 +59,6 @@ TEST(ForkedChild, keeps_no_connection_and_no_thread_when_its_lock_object_and_gua
 }
 
 TEST(ForkedChild, locks_on_several_servers_though_another_thread_was_in_the_first_acquire) {
-    if (!children_can_have_threads) return;
     const std::array<RedisServer, 3> servers;
     for (int i = 0; i < 300; ++i) {
         Redlock<HiredisConnection> locks{{servers[0].url(), servers[1].url(), servers[2].url()}, unhurried};
@@ -71,6 +71,7 @@ TEST(ForkedChild, locks_on_several_servers_though_another_thread_was_in_the_firs
         ASSERT_TRUE(holds_in_child([&] { return takes("child"); })) << i;
     }
 }
+#endif
 
 }  // namespace
 }  // namespace kunci::test

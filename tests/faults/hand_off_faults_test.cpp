@@ -460,8 +460,8 @@ TEST(HandOffClocks, waiters_return_to_their_places_after_the_servers_clock_is_se
 
 // ---- forks ---------------------------------------------------------------------------------------------
 
+#if KUNCI_TEST_CHILDREN_CAN_HAVE_THREADS()
 TEST_F(HandOffFaults, child_that_is_forked_after_a_wait_has_a_subscription_of_its_own) {
-    if (!children_can_have_threads) return;
     auto locks = client(server_);
     // Each wait has its own name. The holder would subscribe for a lock that it has just passed on.
     const auto is_woken = [&](const std::string& name) {
@@ -477,7 +477,6 @@ TEST_F(HandOffFaults, child_that_is_forked_after_a_wait_has_a_subscription_of_it
 }
 
 TEST_F(HandOffFaults, child_that_is_forked_during_a_wait_queues_behind_its_parent) {
-    if (!children_can_have_threads) return;
     std::optional locks{client(server_)};
     const Contender waiter{*locks};
     ASSERT_TRUE(queue_reaches(server_, 1));
@@ -496,7 +495,6 @@ TEST_F(HandOffFaults, child_that_is_forked_during_a_wait_queues_behind_its_paren
 }
 
 TEST_F(HandOffFaults, child_does_not_keep_the_subscription_of_its_dead_parent_open) {
-    if (!children_can_have_threads) return;
     std::array<int, 2> lifeline{};  // the child lives until the test closes it
     ASSERT_EQ(::pipe(lifeline.data()), 0);
     EXPECT_TRUE(holds_in_child([&]() -> bool {
@@ -512,6 +510,7 @@ TEST_F(HandOffFaults, child_does_not_keep_the_subscription_of_its_dead_parent_op
     EXPECT_TRUE(channels_reach(server_, 0));
     for (const int each : lifeline) ::close(each);
 }
+#endif
 
 // ---- rights --------------------------------------------------------------------------------------------
 

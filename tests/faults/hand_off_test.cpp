@@ -94,11 +94,9 @@ TEST_F(HandOff, lets_no_newcomer_overtake_the_waiters) {
         }
     }};
     ASSERT_TRUE(poll_until([&] { return tries > 0; }, in_the_end));
-    const auto took = time_of([&] {
-        EXPECT_TRUE(holder_.release(held_));
-        EXPECT_TRUE(waiters.are_served_in_order());
-    });
-    EXPECT_TRUE(!has_overtaken || took > 500ms);  // by then a gap may be due
+    EXPECT_TRUE(holder_.release(held_));
+    EXPECT_TRUE(waiters.are_served_in_order());
+    EXPECT_FALSE(has_overtaken) << repeat_if_stalled(25ms);  // if the ten turns take 500 ms, a gap may be due
 }
 
 TEST_F(HandOff, reserves_a_free_lock_for_the_first_waiter_though_the_second_finds_it) {

@@ -142,9 +142,9 @@ TEST(ProcessLife, forked_children_have_locks_of_their_own_and_leave_the_parents_
     EXPECT_EQ(parent.ask("release unrefreshed"), "true");
 }
 
+#if KUNCI_TEST_CAN_FORK_AMONG_THREADS()
 // phpredis/phpredis#1642
 TEST(ProcessLife, fork_in_the_middle_of_other_threads_commands_harms_neither_side) {
-    if (!can_fork_among_threads) return;
     const RedisServer server;
     Actor parent{server.url()};
     ASSERT_EQ(parent.ask("lock k 2000 10000"), "locked");
@@ -153,6 +153,7 @@ TEST(ProcessLife, fork_in_the_middle_of_other_threads_commands_harms_neither_sid
     EXPECT_EQ(parent.ask("held k"), "yes");
     EXPECT_EQ(parent.ask("release k"), "true");
 }
+#endif
 
 // ---- signals ----
 
@@ -438,8 +439,8 @@ TEST(ProcessLife, descriptors_beyond_1023_are_as_good_as_any) {
     EXPECT_TRUE(guard.release());
 }
 
+#if KUNCI_TEST_DESCRIPTORS_CAN_RUN_OUT()
 TEST(ProcessLife, exhausted_descriptors_are_named_waited_out_and_lose_no_held_lock) {
-    if (!descriptors_can_run_out) return;
     const RedisServer server;
     auto connected = client(server);
     auto unconnected = client(server);
@@ -458,6 +459,7 @@ TEST(ProcessLife, exhausted_descriptors_are_named_waited_out_and_lose_no_held_lo
     EXPECT_TRUE(unconnected.lock("other", {.wait_timeout = 5s}).held());
     EXPECT_TRUE(guard.release());
 }
+#endif
 
 /// The targets of the links in /proc/<pid>/fd: what a process has open.
 std::vector<std::string> open_files_of(pid_t pid) {

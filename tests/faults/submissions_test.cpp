@@ -361,8 +361,8 @@ TEST(Submissions, belong_to_the_process_that_made_them) {
     EXPECT_EQ(told(calls->next(within(10s))), "PONG");
 }
 
+#if KUNCI_TEST_CAN_FORK_AMONG_THREADS()
 TEST(Submissions, may_be_destroyed_in_a_child_that_was_forked_while_another_thread_saw_to_them) {
-    if (!can_fork_among_threads) return;
     const RedisServer server;
     HiredisConnection connection{server.url()};
     std::atomic<bool> over = false;
@@ -385,6 +385,7 @@ TEST(Submissions, may_be_destroyed_in_a_child_that_was_forked_while_another_thre
     }
     over = true;
 }
+#endif
 
 }  // namespace
 }  // namespace kunci::test

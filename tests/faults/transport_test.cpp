@@ -105,15 +105,15 @@ std::chrono::nanoseconds time_to_handle(std::string_view key) {
 TEST(Transport, keeps_its_limit_though_nothing_can_be_written_any_more) {
     const RedisServer server;
     Relay relay{server.port()};
-    constexpr auto limit = 2s;
+    const std::string large(8U << 20U, 'k');  // more than the buffers between here and there hold
+    const auto handling = time_to_handle(large);
+    const Duration limit = std::max<Duration>(2s, 4 * handling);
     auto locks = client(relay, {.operation_timeout = limit});
     warm_up(locks);
     relay.hold(Way::to_server);
-    const std::string large(8U << 20U, 'k');  // more than the buffers between here and there hold
-    const auto handling = time_to_handle(large);
     std::error_code error;
     const auto took = time_of([&] { EXPECT_FALSE(locks.try_lock(large, {}, error)); });
-    EXPECT_TRUE(error == Errc::maybe_executed || handling > limit / 4) << error.message();
+    EXPECT_TRUE(error == Errc::maybe_executed) << repeat_if_stalled(500ms) << error.message();
     EXPECT_LT(took, limit + 4 * handling + slack);
 }
 

@@ -159,16 +159,19 @@ TEST_F(Admin, refuses_bad_arguments_and_survives_any_cursor) {
     const Names locks = fill(server_, "lock:", 30);
     const std::string good = admin_.list({.page_size = 3}).next;
     std::mt19937 random{1};  // NOLINT(cert-msc32-c,cert-msc51-cpp): the same in each run
+    int accepted = 0;
     for (int i = 0; i < 300; ++i) {
         std::string cursor = good;
         cursor.replace(random() % cursor.size(), random() % 2, random() % 22, "09-7x"[random() % 5]);
         try {
             EXPECT_TRUE(std::ranges::includes(locks, names_in(admin_, {.cursor = cursor}))) << cursor;
+            ++accepted;
         } catch (const std::invalid_argument&) {  // NOLINT(bugprone-empty-catch): as it should
         } catch (const ServerError& error) {
             EXPECT_TRUE(mentions(error.what(), "invalid cursor")) << error.what();
         }
     }
+    EXPECT_GT(accepted, 0);
 }
 
 TEST_F(Admin, breaks_only_the_tenure_that_was_seen) {

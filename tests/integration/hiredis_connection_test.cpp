@@ -211,15 +211,10 @@ TEST(HiredisConnection, answers_with_the_last_failure_while_it_leaves_a_dead_ser
     const ReservedPort nobody;
     HiredisConnection connection{tcp_url(nobody.number())};
     for (int i = 0; i < 5; ++i) run(connection, {"PING"});  // each waits for its turn
-    Outcome outcome = Fault{};
-    // Repeated, since a busy machine may take the whole 100 ms for itself.
-    const auto is_answered_in_time = [&] {
-        run(connection, {"PING"});  // the pause is over 125 ms now
-        const Deadline deadline = within(100ms);
-        outcome = connection.execute(Command{"PING"}, deadline);
-        return SteadyClock::now() < deadline;
-    };
-    ASSERT_TRUE(poll_until(is_answered_in_time, patience));
+    run(connection, {"PING"});                              // the pause is over 125 ms now
+    const Deadline deadline = within(100ms);
+    const Outcome outcome = connection.execute(Command{"PING"}, deadline);
+    ASSERT_LT(SteadyClock::now(), deadline) << repeat_if_stalled(25ms);
     EXPECT_TRUE(is_not_sent(outcome)) << text(outcome);
     EXPECT_TRUE(contains(outcome.fault().message, "Connection refused")) << text(outcome);
 }

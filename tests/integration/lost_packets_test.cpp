@@ -178,8 +178,9 @@ TEST_F(LostPackets, of_a_command_are_not_sent_again_where_the_kernel_does_not_te
         ASSERT_EQ(text(ping.get()), "PONG");
         server.drop_packets();
         const Outcome outcome = connection->execute(Command{"LATE"}, within(50ms), Command{"RECALL"});
+        ASSERT_TRUE(is_maybe_executed(outcome)) << repeat_if_stalled(25ms) << text(outcome);
         connection.reset();
-        EXPECT_TRUE(senders().empty() || !is_maybe_executed(outcome));
+        EXPECT_TRUE(senders().empty());
     }
 }
 
@@ -193,9 +194,10 @@ TEST_F(LostPackets, of_a_release_are_sent_again_if_all_before_it_is_answered) {
         ASSERT_EQ(text(ping.get()), "PONG");
         server.drop_packets();
         const Outcome outcome = connection->execute(Command{"RELEASE"}.make_urgent(), within(50ms));
+        ASSERT_TRUE(is_maybe_executed(outcome)) << repeat_if_stalled(25ms) << text(outcome);
         connection.reset();
         server.heal();
-        EXPECT_TRUE(contains(ScriptedServer::read(server.fd()), "RELEASE") || !is_maybe_executed(outcome));
+        EXPECT_TRUE(contains(ScriptedServer::read(server.fd()), "RELEASE"));
     }
 }
 
@@ -292,7 +294,8 @@ TEST_F(LostPackets, of_a_connect_are_repeated_on_new_sockets_while_the_first_sta
         return seen.size() >= 5;
     };
     EXPECT_TRUE(poll_until(has_seen_five, patience));
-    EXPECT_TRUE(first.empty() || poll_until([&] { return senders().contains(first); }, patience));
+    ASSERT_FALSE(first.empty()) << repeat_if_stalled(25ms) << "the first socket was never seen alone";
+    EXPECT_TRUE(poll_until([&] { return senders().contains(first); }, patience));
     listener_.heal();
     // Two sockets may connect in one instant, and the loser is closed.
     while (ping.wait_for(0s) != std::future_status::ready) {

@@ -71,8 +71,8 @@ TEST_P(ForkedChild, runs_its_own_stop_callbacks_and_not_its_parents) {
     }));
 }
 
+#if KUNCI_TEST_CAN_FORK_AMONG_THREADS()
 TEST_P(ForkedChild, holds_nothing_though_the_fork_was_not_announced) {
-    if (!can_fork_among_threads) return;
     Client locks = client();
     const Guard guard = locks.lock("k", lasting);
     EXPECT_TRUE(holds_in_child([&] { return !guard.held() && guard.stop_token().stop_requested(); }));
@@ -80,7 +80,6 @@ TEST_P(ForkedChild, holds_nothing_though_the_fork_was_not_announced) {
 }
 
 TEST_P(ForkedChild, that_only_leaves_its_scope_sends_nothing_and_keeps_no_connection) {
-    if (!can_fork_among_threads) return;
     std::optional locks{relayed_client()};
     std::optional guard{locks->lock("k", lasting)};
     locks->start_job("job", lasting);
@@ -106,7 +105,6 @@ TEST_P(ForkedChild, that_only_leaves_its_scope_sends_nothing_and_keeps_no_connec
 }
 
 TEST_P(ForkedChild, cannot_release_its_parents_guard) {
-    if (!can_fork_among_threads) return;
     Client locks = client();
     Guard guard = locks.lock("k", lasting);
     EXPECT_TRUE(runtime_->holds_in_child([&] {
@@ -116,5 +114,6 @@ TEST_P(ForkedChild, cannot_release_its_parents_guard) {
     EXPECT_EQ(servers_.owner(), guard.token().token());
     EXPECT_TRUE(guard.release());
 }
+#endif
 
 }  // namespace kunci::test::promises::forks

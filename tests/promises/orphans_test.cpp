@@ -126,8 +126,8 @@ const std::vector<Setting> settings{{"blocking", Api::blocking, Kernel::native},
 INSTANTIATE_TEST_SUITE_P(On, Orphans, ::testing::ValuesIn(settings),
                          [](const auto& each) { return std::string{each.param.name}; });
 
+#if KUNCI_TEST_CHILDREN_CAN_HAVE_THREADS()
 TEST_P(Orphans, none_of_an_acquire_that_is_given_up_in_a_stall_before_the_process_ends) {
-    if (!children_can_have_threads) return;
     run_into_stall([&](Client& locks) {
         stall();
         std::error_code error;
@@ -137,7 +137,6 @@ TEST_P(Orphans, none_of_an_acquire_that_is_given_up_in_a_stall_before_the_proces
 }
 
 TEST_P(Orphans, none_of_a_release_that_follows_an_unanswered_refresh_before_the_process_ends) {
-    if (!children_can_have_threads) return;
     run_into_stall([&](Client& locks) {
         LockToken token = locks.acquire(key_, {.ttl = 1h, .wait_timeout = 10s});
         std::error_code error;
@@ -148,6 +147,7 @@ TEST_P(Orphans, none_of_a_release_that_follows_an_unanswered_refresh_before_the_
     });
     EXPECT_FALSE(is_taken()) << repeat_if_stalled(100ms);
 }
+#endif
 
 TEST_P(Orphans, none_of_a_last_release_that_a_stalled_server_reads_after_the_client_has_ended) {
     const std::unique_ptr<Runtime> runtime = new_runtime();

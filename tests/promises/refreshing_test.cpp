@@ -26,12 +26,16 @@ INSTANTIATE_TEST_SUITE_P(On, Refreshing, ::testing::ValuesIn(joined(all_refreshe
 TEST_P(Refreshing, leaves_nothing_behind_a_release_though_the_link_is_slow_and_uneven) {
     Client locks = relayed_client();
     servers_.each_relay([](Relay& relay) { relay.delay(Way::both, 0ms, 10ms); });
+    int released_in_time = 0;
     for (int i = 0; i < 25; ++i) {
         Guard guard = locks.lock("k", {.ttl = 60ms, .wait_timeout = 10s});
         let_pass(15ms);
         std::error_code error;
-        ASSERT_TRUE(!guard.release(error) || !servers_.is_taken());
+        if (!guard.release(error)) continue;
+        ++released_in_time;
+        ASSERT_FALSE(servers_.is_taken());
     }
+    EXPECT_GT(released_in_time, 0) << repeat_if_stalled(25ms);
     let_pass(60ms);
     EXPECT_TRUE(servers_.all_lose("k", slack));
 }

@@ -339,11 +339,13 @@ TEST_P(KeysInBatches, are_all_tried_by_a_release_that_fails_and_may_be_repeated)
 
 TEST_P(SeveralKeys, go_to_one_of_two_tries_at_once) {
     std::array clients{client(), client()};
-    for (int round = 0; round < 5; ++round) {
+    for (int round = 0, grants = 0; grants < 5; ++round) {
+        ASSERT_LT(round, 100) << "hardly a round has a winner";
         std::array<std::optional<Guard>, 2> guards;
         share_out(2, 2, [&](std::size_t i) { guards[i] = clients[i].try_lock_all(many_keys(300)); });
         EXPECT_FALSE(guards[0] && guards[1]);
         EXPECT_TRUE(guards[0] || guards[1] || is_redlock());  // whose vote on the first key may split
+        if (guards[0] || guards[1]) ++grants;
         guards = {};
         ASSERT_TRUE(servers_.become_empty(in_the_end));
     }

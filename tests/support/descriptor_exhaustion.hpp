@@ -60,10 +60,11 @@ class ManyDescriptors {
 /// Whether a process can live without descriptors: UndefinedBehaviorSanitizer asks the kernel through a pipe
 /// whether memory may be read, and takes every object for a broken one if it can open none.
 #ifdef __SANITIZE_ADDRESS__  // is used together with it
-inline constexpr bool descriptors_can_run_out = false;
+#define KUNCI_TEST_DESCRIPTORS_CAN_RUN_OUT() 0
 #else
-inline constexpr bool descriptors_can_run_out = true;
+#define KUNCI_TEST_DESCRIPTORS_CAN_RUN_OUT() 1
 #endif
+inline constexpr bool descriptors_can_run_out = KUNCI_TEST_DESCRIPTORS_CAN_RUN_OUT();
 
 /// No further descriptor can be opened in this process.
 struct NoDescriptorsLeft : ManyDescriptors {

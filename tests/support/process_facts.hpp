@@ -93,18 +93,21 @@ namespace support_detail {
 
 /// Whether a child can go on that was forked while other threads were at work: AddressSanitizer's allocator has mutexes of its
 /// own, which may be held at the fork, and then for ever.
+/// A macro, so that a test which needs it is left out, and does not count as passed. With the parentheses, an `#if`
+/// fails without this header.
 #ifdef __SANITIZE_ADDRESS__
-inline constexpr bool can_fork_among_threads = false;
+#define KUNCI_TEST_CAN_FORK_AMONG_THREADS() 0
 #else
-inline constexpr bool can_fork_among_threads = true;
+#define KUNCI_TEST_CAN_FORK_AMONG_THREADS() 1
 #endif
 
 /// Whether such a child can also start threads, which ThreadSanitizer cannot follow.
 #ifdef __SANITIZE_THREAD__
-inline constexpr bool children_can_have_threads = false;
+#define KUNCI_TEST_CHILDREN_CAN_HAVE_THREADS() 0
 #else
-inline constexpr bool children_can_have_threads = can_fork_among_threads;
+#define KUNCI_TEST_CHILDREN_CAN_HAVE_THREADS() KUNCI_TEST_CAN_FORK_AMONG_THREADS()
 #endif
+inline constexpr bool children_can_have_threads = KUNCI_TEST_CHILDREN_CAN_HAVE_THREADS();
 
 /// What this process has allocated and not freed. How much of it is resident besides is the allocator's affair, and chance.
 /// A sanitizer has an allocator of its own: under it the number stays as it is. So it does with musl, which keeps no count.

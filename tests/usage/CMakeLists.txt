@@ -17,7 +17,7 @@ function(kunci_add_usage file standard)
     target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-O2>)  # g++ gives some warnings only when it optimises
     add_dependencies(kunci_usage ${target})
     kunci_add_test(usage.${name}_${standard} LABEL usage ${ARGN}
-        COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/run-usage.sh" ${name} $<TARGET_FILE:${target}>)
+        COMMAND ${KUNCI_REPEAT_AFTER_STALL} bash "${CMAKE_CURRENT_SOURCE_DIR}/run-usage.sh" ${name} $<TARGET_FILE:${target}>)
 endfunction()
 
 add_custom_target(kunci_usage)

@@ -36,15 +36,15 @@ cron() {
     expect 'the first' ran "$(cat "$output")"
 }
 
-# With two of five servers down it takes at most 1.5 s, its end included. A wait for them would make every try late.
-# A busy machine makes only some tries late, so a late one is repeated.
+# With two of five servers down it takes at most 1.5 s, its end included. A wait for them would make every run late.
+# A busy machine makes only some runs late, so a late run asks repeat-after-stall.sh for another.
 redlock() {
-    local output status
-    for _ in {1..10}; do
-        status=0
-        output=$("$(dirname "$0")/../../examples/with_five_servers" --two-down timeout 1.5 "$program") || status=$?
-        [[ $status -eq 124 || ($status -eq 0 && $output == *'valid for 8'???' ms'*) ]] || break
-    done
+    local output status=0 failed_after_stall=75
+    output=$("$(dirname "$0")/../../examples/with_five_servers" --two-down timeout 1.5 "$program") || status=$?
+    if [[ $status -eq 124 || ($status -eq 0 && $output == *'valid for 8'???' ms'*) ]]; then
+        echo 'usage.redlock: it was late' | tee -a "${KUNCI_TEST_REPEAT_LOG:-/dev/null}"
+        exit "$failed_after_stall"
+    fi
     [ "$status" -eq 0 ] || { echo "redlock ends with exit code $status"; exit 1; }
     [[ $output =~ ^held\ 1,\ valid\ for\ 9[0-9]{3}\ ms,\ fencing\ token\ [0-9]{16}$ ]] ||
         expect redlock 'held 1, valid for 9... ms, fencing token <16 digits>' "$output"

@@ -1,5 +1,7 @@
 #include <kunci/detail/fork_deferred.hpp>
 
+#include "support/repeat_if_stalled.hpp"
+
 #include <gtest/gtest.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -17,6 +19,7 @@
 namespace kunci::test {
 namespace {
 
+using namespace std::chrono_literals;
 using kunci::detail::ForkDeferred;
 
 struct Forked {
@@ -53,13 +56,11 @@ TEST(ForkDeferred, lets_several_threads_fork_only_between_the_scopes_of_busy_thr
     while (inside == 0) std::this_thread::yield();
     std::latch done{2};  // ThreadSanitizer fails a child that inherits an ended thread which was not joined
     const auto fork_often = [&] {
-        int given_up = 0;
         for (int i = 0; i < forks; ++i) {
             const Forked forked = ask_child([&] { return inside == 0; });
             EXPECT_TRUE(forked.was_true || forked.gave_up);
-            given_up += forked.gave_up ? 1 : 0;
+            EXPECT_FALSE(forked.gave_up) << repeat_if_stalled(50ms) << "the fork starves, or is not woken";
         }
-        EXPECT_LT(given_up, forks / 5) << "the forks starve, or are not woken";
         done.arrive_and_wait();
     };
     const std::jthread second{fork_often};
@@ -70,14 +71,10 @@ TEST(ForkDeferred, gives_up_on_a_scope_that_cannot_end_and_lets_the_child_start_
     std::optional<ForkDeferred> deferred{std::in_place};  // as when a signal handler forks
     const Forked forked = ask_child([&] {
         deferred.reset();
-        const auto forks_at_once = [] { return !ask_child([] { return true; }).gave_up; };
-        for (int attempt = 0; attempt < 3; ++attempt) {
-            if (forks_at_once()) return true;
-        }
-        return false;
+        return !ask_child([] { return true; }).gave_up;
     });
     EXPECT_TRUE(forked.gave_up);
-    EXPECT_TRUE(forked.was_true);
+    EXPECT_TRUE(forked.was_true) << repeat_if_stalled(50ms);
 }
 
 }  // namespace

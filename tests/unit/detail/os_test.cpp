@@ -131,8 +131,8 @@ TEST(OsFutex, loses_no_wake_up_in_a_ring_of_threads) {
     EXPECT_LT(steady_clock::now() - start, 2min);
 }
 
+#if KUNCI_TEST_CHILDREN_CAN_HAVE_THREADS()
 TEST(OsFutex, works_in_a_child_that_was_forked_while_another_thread_used_it) {
-    if (!test::children_can_have_threads) return;
     const Futex word{0};
     const std::jthread busy{[&](const std::stop_token& stop) {
         while (!stop.stop_requested()) wake_sleeper(&word);
@@ -144,6 +144,7 @@ TEST(OsFutex, works_in_a_child_that_was_forked_while_another_thread_used_it) {
         }));
     }
 }
+#endif
 
 TEST(OsWakeDescriptor, is_readable_from_any_number_of_sets_until_one_clear) {
     WakeDescriptor wake;
