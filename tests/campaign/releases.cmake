@@ -1,32 +1,18 @@
-# Processes of a release and of the tree contend for the same locks. The release's headers come from the git history.
+# Processes of a release and of the tree contend for the same locks.
 
-find_package(Git QUIET)
+include(${PROJECT_SOURCE_DIR}/cmake/kunci-releases.cmake)
 add_custom_target(kunci_released_workers)
 add_dependencies(kunci_released_workers kunci_campaign)
 
 # add_released_worker(<commit> <macro>...): the program that `kunci_campaign --release <commit>` starts.
 function(add_released_worker commit)
-    execute_process(COMMAND "${GIT_EXECUTABLE}" -C "${PROJECT_SOURCE_DIR}" cat-file -e "${commit}:include"
-        RESULT_VARIABLE is_missing OUTPUT_QUIET ERROR_QUIET)
-    if(is_missing)  # its campaigns fail then, and say why
-        return()
-    endif()
-    set(folder "${CMAKE_CURRENT_BINARY_DIR}/release-${commit}")
-    add_custom_command(OUTPUT "${folder}/include/kunci/kunci.hpp"
-        COMMAND "${CMAKE_COMMAND}" -E make_directory "${folder}"
-        COMMAND "${GIT_EXECUTABLE}" -C "${PROJECT_SOURCE_DIR}" archive -o "${folder}/include.tar" ${commit} include
-        COMMAND "${CMAKE_COMMAND}" -E chdir "${folder}" "${CMAKE_COMMAND}" -E tar xf include.tar
-        COMMENT "Taking the headers of ${commit} from the git history"
-        VERBATIM)
-
-    # It links no target that has the tree's headers. SYSTEM, since nobody can mend a warning in a release.
     set(target kunci_campaign_worker_${commit})
-    add_executable(${target} campaign/released_worker.cpp "${folder}/include/kunci/kunci.hpp")
-    target_include_directories(${target} SYSTEM PRIVATE "${folder}/include")
-    target_link_libraries(${target} PRIVATE kunci::hiredis_client Threads::Threads kunci_dev_settings)
-    target_compile_definitions(${target} PRIVATE ${ARGN})
-    set_target_properties(${target} PROPERTIES CXX_STANDARD 20 CXX_STANDARD_REQUIRED ON CXX_EXTENSIONS OFF)
-    add_dependencies(kunci_released_workers ${target})
+    kunci_add_program_of_release(${target} ${commit} campaign/released_worker.cpp)
+    if(TARGET ${target})
+        target_link_libraries(${target} PRIVATE kunci::hiredis_client)
+        target_compile_definitions(${target} PRIVATE ${ARGN})
+        add_dependencies(kunci_released_workers ${target})
+    endif()
 endfunction()
 
 function(add_campaign_with commit class)
