@@ -38,3 +38,8 @@ add_released_worker(9e9e210)
 add_campaign_with(9e9e210 kinds-everything)  # each version reads the other's writer intents and plans of gaps
 add_campaign_with(9e9e210 waiters)  # and relies on the sign in the other's tokens
 add_campaign_with(9e9e210 unequal)  # its waiter is served beside clients that poll, only try, or are far away
+
+add_released_worker(c4a466b)
+add_campaign_with(c4a466b kinds-everything)  # both versions send heartbeats, under all faults
+add_campaign_with(c4a466b waiters)  # and hand a lock to each other
+add_campaign_with(c4a466b unequal)  # and leave gaps for each other
