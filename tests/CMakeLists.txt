@@ -92,6 +92,7 @@ if(NOT KUNCI_SANITIZE)
         include(benchmark/benchmark.cmake)
         include(peers/peers.cmake)
         include(network/network.cmake)
+        include(comparison/comparison.cmake)
     endif()
     if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")  # one compiler is enough
         include(mutants/mutants.cmake)

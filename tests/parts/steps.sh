@@ -29,6 +29,7 @@ by_labels campaign gcc "$waiting" campaign kunci_campaign
 by_labels simulation gcc "$computing" search kunci_simulate kunci_mutants
 by_labels mutants gcc "$computing" mutants kunci_mutants
 by_labels released gcc "$waiting" released kunci_released
+by_labels comparison gcc "$computing" comparison kunci_comparison
 by_labels pages gcc "$computing" 'pages sources' kunci_command kunci_print_scripts kunci_stalling_tests
 by_labels stories gcc "$waiting" 'simulation own_refresher fencing_search' \
     kunci_{simulation,own_refresher}_tests kunci_fencing_search
@@ -37,6 +38,7 @@ by_labels headers gcc "$computing" 'static compile_fail systems' \
 by_labels packages gcc "$computing" consumer kunci_command kunci_prebuilt
 by_labels examples gcc "$waiting" 'example usage' examples/all kunci_usage
 by_labels benchmarks gcc "$computing" benchmark kunci_benchmarks
+by_labels calibration gcc 1 calibration kunci_calibration # each test uses all cores
 by_labels boost gcc "$waiting" boost kunci_with_boost
 by_labels peers gcc "$waiting" peers kunci_peers_tests
 by_labels network_core gcc "$waiting" network_core kunci_network_worker
