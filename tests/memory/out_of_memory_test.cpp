@@ -282,4 +282,12 @@ TEST(OutOfMemory, when_commands_are_late_only_delays_what_is_told_of_them) {
     }
 }
 
+TEST(OutOfMemory, in_the_copy_of_a_reply_only_throws) {
+    const auto reply = kunci::Reply::array({kunci::Reply::string(std::string(100, 'x'))});
+    for (const int allocation : {1, 2}) {  // of the array, and of the string
+        std::optional<kunci::Reply> copy;
+        EXPECT_THROW((failing_allocation = allocation, copy = reply), std::bad_alloc);
+    }
+}
+
 }  // namespace
