@@ -100,7 +100,8 @@ TEST(Durations, longer_refresh_by_another_process_outlives_the_guard) {
     ASSERT_TRUE(client(server).refresh(token, 1min));
     ASSERT_TRUE(await_refreshes(server, 2));
     holder.kill();
-    EXPECT_LE(token.valid_until() - (SteadyClock::now() + pttl(server)), slack);
+    const auto left = pttl(server);  // first, so that a stall cannot make the key look shorter
+    EXPECT_LE(token.valid_until(), SteadyClock::now() + left + slack.time());
 }
 
 // The refresh finds an hour left, so it writes nothing that the guard could see.
@@ -114,7 +115,8 @@ TEST(Durations, longer_refresh_holds_though_the_servers_wall_clock_was_set_back_
     ASSERT_TRUE(client(server).refresh(token, 1min));
     ASSERT_TRUE(await_refreshes(server, 2));
     EXPECT_GE(token.valid_until(), SteadyClock::now() + 30s);
-    EXPECT_LE(token.valid_until() - (SteadyClock::now() + pttl(server)), slack);
+    const auto left = pttl(server);  // first, so that a stall cannot make the key look shorter
+    EXPECT_LE(token.valid_until(), SteadyClock::now() + left + slack.time());
 }
 
 // sibson/redbeat#218

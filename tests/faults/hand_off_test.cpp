@@ -301,19 +301,20 @@ TEST_F(HandOff, goes_on_in_order_when_max_hold_ends_a_stuck_holder) {
     stuck.max_hold = 300ms;
     auto locks = client(server_);
     std::optional<LockGuard> guard;
-    std::jthread taker{[&](const std::stop_token& stop) {
+    std::atomic<bool> has_guard{false};
+    const std::jthread taker{[&](const std::stop_token& stop) {
         std::error_code error;
         stuck.cancel = stop;
         guard = locks.lock("k", stuck, error);
+        has_guard = guard.has_value();
     }};
     ASSERT_TRUE(queue_reaches(server_, 1));
     Queued waiters{server_, 2};
     EXPECT_TRUE(holder_.release(held_));
+    ASSERT_TRUE(waiters[0].gets_it()) << repeat_if_stalled(missed_turn);
+    ASSERT_TRUE(has_guard) << repeat_if_stalled(200ms) << "it has missed its short turn";
+    EXPECT_FALSE(guard->held()) << "two holders";
     EXPECT_TRUE(waiters.are_served_in_order());
-    taker.request_stop();
-    taker.join();
-    ASSERT_TRUE(guard) << repeat_if_stalled(200ms) << "it has missed its short turn";
-    EXPECT_FALSE(guard->held()) << repeat_if_stalled(200ms) << "its turn came last";
 }
 
 /// Hands over one lock of each shape of name.

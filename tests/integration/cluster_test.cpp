@@ -68,7 +68,9 @@ void expect_bad_seeds_skipped(const Cluster& cluster) {
     for (const int bad : {dead.number(), hung.port()}) {
         const std::string url = Cluster::url_of({bad, cluster.first().port()});
         // The bad seed must not get the 3 s of a last seed. TableSearchTest has its exact time, on a model's clock.
-        EXPECT_LT(time_of([&] { EXPECT_TRUE(client(url).try_lock("seed")); }), 2s + slack) << url;
+        // In a stall, the good seed may miss its own timeout, which costs a second round.
+        EXPECT_LT(time_of([&] { EXPECT_TRUE(client(url).try_lock("seed")); }), 2s + slack)
+            << repeat_if_stalled(25ms) << url;
     }
     hung.resume();
 }

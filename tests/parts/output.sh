@@ -66,6 +66,7 @@ describe_failures() {
         }
         /^ +Start +[0-9]+: |^[0-9]+% tests passed, / { end_test() }
         is_failed && NF {
+            if (/^Run [0-9]+ of at most [0-9]+, /) first = 0 # only the last run counts
             output[++count] = $0
             if (!first && /: Failure$|: FAILED:$|(ERROR|WARNING): [A-Za-z]+Sanitizer/) first = count
         }

@@ -16,6 +16,7 @@ add_test(is_killed sh -c "echo so far; kill -KILL $$")
 add_test(hangs sh -c "echo waiting; exec sleep 60")
 add_test(is_missing ./no-such-program)
 add_test(says_no_more sh -c "echo '[1/2] like a build'; seq 9; exit 1")
+add_test(is_repeated sh -c "echo a.cpp:1: Failure; echo 'Run 2 of at most 4, because'; echo a.cpp:2: Failure; exit 1")
 set_tests_properties(skips PROPERTIES SKIP_RETURN_CODE 77)
 set_tests_properties(hangs PROPERTIES TIMEOUT 1)
 TESTS
@@ -23,9 +24,11 @@ ctest --output-on-failure --output-log log >output 2>&1 && die 'ctest has found 
 
 found=$(describe_failures log)
 names=$(grep -oE '^[^ ]+' <<<"$found" | paste -sd ' ')
-[ "$names" = 'On/Suite.checks/asio is_killed hangs is_missing says_no_more' ] || die "other tests are named: $found"
+[ "$names" = 'On/Suite.checks/asio is_killed hangs is_missing says_no_more is_repeated' ] ||
+    die "other tests are named: $found"
 one_line=$(sed -E 's/^ +//; s/ [0-9.]+ sec$//' <<<"$found" | paste -sd '|')
-for expected in 'Failed|a.cpp:7: Failure|11|12|13|14|15|is_killed' 'hangs ***Timeout' 'Failed|4|5|6|7|8|9'; do
+for expected in 'Failed|a.cpp:7: Failure|11|12|13|14|15|is_killed' 'hangs ***Timeout' 'Failed|4|5|6|7|8|9' \
+    'is_repeated ***Failed|a.cpp:2: Failure'; do
     [[ $one_line == *"$expected"* ]] || die "'$expected' is missing in: $one_line"
 done
 

@@ -23,6 +23,7 @@ grep -qxE 'Stalling\.once: .*stalling_tests\.cpp:[0-9]+ \[after a stall of [0-9]
     die "the log says: $(cat repeats)"
 expect once_on_another_thread passes 2 1
 expect once_beyond_a_bound passes 2 1
+expect once_far_beyond_a_bound fails 1 0
 expect always fails 4 4
 expect too_briefly fails 1 0
 expect with_an_unmarked_failure fails 1 0

@@ -14,6 +14,7 @@ cp "$root/tests/run" tests
 cp "$root/tests/parts/output.sh" tests/parts
 for name in apt-get sudo; do ln -s "$(type -P true)" "bin/$name"; done # a test installs nothing
 export PATH=$work/bin:$PATH
+unset KUNCI_TEST_REPEAT_LOG
 
 cat >tests/parts/list <<'LIST'
 here    1 all,brief

@@ -34,7 +34,11 @@ TEST(Stalling, once_on_another_thread) {
 }
 
 TEST(Stalling, once_beyond_a_bound) {
-    EXPECT_LT(stalls_once() ? 1h : 0h, 1s + slack);
+    EXPECT_LT(stalls_once() ? 1200ms : 0ms, Bound{1s});
+}
+
+TEST(Stalling, once_far_beyond_a_bound) {
+    EXPECT_LT(stalls_once() ? 1h : 0h, Bound{1s});
 }
 
 TEST(Stalling, always) {

@@ -23,6 +23,7 @@ class Failures : public ::testing::EmptyTestEventListener {
   private:
     void OnTestStart(const ::testing::TestInfo& test) override {
         test_ = std::string{test.test_suite_name()} + '.' + test.name();
+        if (::getenv("KUNCI_TEST_TLS") != nullptr) test_ += " over TLS";
         test_begun = std::chrono::steady_clock::now();
     }
 

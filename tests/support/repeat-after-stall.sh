@@ -6,10 +6,10 @@ failed_after_stall=75
 most_runs=4
 
 for ((run = 1; run <= most_runs; ++run)); do
+    [ "$run" -eq 1 ] || echo "Run $run of at most $most_runs, because the last run has failed after a stall:"
     "$@"
     status=$?
     [ "$status" -eq "$failed_after_stall" ] || exit "$status"
-    echo "Run $run of at most $most_runs has failed after a stall."
 done
 echo 'No run was clean. Either the fault is real, or this machine is too busy for the test.'
 exit 1

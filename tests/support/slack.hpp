@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include <algorithm>
 #include <chrono>
 #include <ostream>
 
@@ -16,8 +17,8 @@ inline const std::chrono::seconds extra_slack = []() noexcept {
     return std::chrono::seconds{given != nullptr ? ::strtol(given, nullptr, 10) : 0};
 }();
 
-/// An upper bound on real time: `EXPECT_LT(took, 300ms + slack)`. Such an assertion needs no `repeat_if_stalled`,
-/// because the bound adds that to the message of a failure.
+/// An upper bound on real time: `EXPECT_LT(took, 300ms + slack)`. Such an assertion needs no `repeat_if_stalled`:
+/// the bound adds that to the message of a failure, for a stall that can explain the excess.
 class Bound {
   public:
     explicit constexpr Bound(Duration time) : time_{time} {}
@@ -25,15 +26,23 @@ class Bound {
     [[nodiscard]] Duration time() const { return time_ + extra_slack; }
 
     friend constexpr Bound operator+(Duration time, Bound bound) { return Bound{time + bound.time_}; }
-    friend bool operator<(Duration took, Bound bound) { return took < bound.time(); }
-    friend bool operator<=(Duration took, Bound bound) { return took <= bound.time(); }
+    friend bool operator<(Duration took, Bound bound) { return bound.excess_of(took) < Duration::zero(); }
+    friend bool operator<=(Duration took, Bound bound) { return bound.excess_of(took) <= Duration::zero(); }
+
+    /// GoogleTest calls this right after a comparison that has failed.
     friend std::ostream& operator<<(std::ostream& out, Bound bound) {
-        // Far below the slack, because a busy machine has many short stalls in a row.
-        constexpr std::chrono::milliseconds least_stall{25};
+        constexpr int stalls_in_a_row = 4;
+        const auto least_stall = std::chrono::ceil<std::chrono::milliseconds>(last_excess_ / stalls_in_a_row);
         return out << bound.time().count() << " ns " << repeat_if_stalled(least_stall);
     }
 
   private:
+    [[nodiscard]] Duration excess_of(Duration took) const {
+        last_excess_ = std::max(took, Duration::min() + time()) - time();
+        return last_excess_;
+    }
+
+    static inline thread_local Duration last_excess_{0};
     Duration time_;
 };
 
