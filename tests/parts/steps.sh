@@ -54,7 +54,8 @@ by_labels asan_simulation asan "$computing" 'simulation search fencing_search' \
 by_labels fuzz asan "$computing" fuzz kunci_fuzzers
 # For CI: the classes with threads, the callback client, and the promises of both clients that have threads of their own.
 by_labels tsan_core tsan "$waiting" 'unit async promises' kunci_{unit,async,promises}_tests
-only_names[tsan_core]='^unit\.|^async\.[A-Za-z]*Callback|^promises\..*/(blocking|callback)$|Quorum.*/blocking_redlock$'
+only_names[tsan_core]='^unit\.|^async\.[A-Za-z]*Callback|^promises\..*Quorum.*/blocking_redlock$'
+only_names[tsan_core]+='|^promises\..*/(blocking|callback)(_black_hole|_the_link_is_cut)?$' # with one trouble of each test
 by_labels tsan_threads tsan "$waiting" 'unit faults campaign systems' kunci_{unit,faults,portable}_tests kunci_campaign
 by_labels tsan_clients tsan "$waiting" 'conformance integration async matrix' \
     kunci_{conformance,integration,async,matrix}_tests

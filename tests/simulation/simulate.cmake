@@ -3,7 +3,7 @@ kunci_add_test_program(kunci_simulate simulation/simulate.cpp)
 kunci_optimise(kunci_simulate)
 
 function(add_simulation name schedules)
-    if(KUNCI_SANITIZE)
+    if(KUNCI_SANITIZE OR KUNCI_COVERAGE)
         math(EXPR schedules "${schedules} / 50")
     elseif(KUNCI_BRIEF_TESTS)
         math(EXPR schedules "(${schedules} + 4) / 5")
