@@ -35,7 +35,12 @@ def unwrapped(text: str) -> str:
     return " ".join(text.replace("**", "").split())
 
 
-def parse_section(section: configparser.SectionProxy, upgrading: Path) -> Acceptance:
+def steps_from(version: str, upgrading: Path) -> str:
+    """What the page tells the users of that release. An older sentence tells them of no new cost."""
+    return upgrading.read_text(encoding="utf-8").partition(f"\n## From {version}\n")[2].partition("\n## ")[0]
+
+
+def parse_section(section: configparser.SectionProxy, version: str, upgrading: Path) -> Acceptance:
     where = f"the acceptance [{section.name}]"
     if set(section) != set(KEYS) or not all(section.values()):
         raise ListError(f"{where} needs a value for exactly these keys: {', '.join(KEYS)}")
@@ -48,8 +53,8 @@ def parse_section(section: configparser.SectionProxy, upgrading: Path) -> Accept
     sentence = unwrapped(section["sentence"])
     if " " not in sentence or not sentence.endswith("."):
         raise ListError(f"{where} needs a whole sentence, with its full stop")
-    if sentence not in unwrapped(upgrading.read_text(encoding="utf-8")):
-        raise ListError(f"the sentence of {where} is not in {upgrading}")
+    if sentence not in unwrapped(steps_from(version, upgrading)):
+        raise ListError(f"the sentence of {where} is not in {upgrading}, under '## From {version}'")
     return Acceptance(section.name, section["cases"].split(), figures, float(limit[1]), limit[2] == "%")
 
 
@@ -58,8 +63,9 @@ def read_acceptances(path: Path, baseline_commit: str, upgrading: Path) -> list[
     try:
         parser.read_string(path.read_text(encoding="utf-8"), path.name)
         commit = parser.get("baseline", "commit")
+        version = parser.get("baseline", "version")
     except configparser.Error as error:
         raise ListError(f"{path} is malformed: {error}") from error
     if commit != baseline_commit:
         raise ListError(f"{path} was made for the baseline {commit}; empty it, and name {baseline_commit} there")
-    return [parse_section(parser[title], upgrading) for title in parser.sections() if title != "baseline"]
+    return [parse_section(parser[title], version, upgrading) for title in parser.sections() if title != "baseline"]

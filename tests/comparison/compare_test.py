@@ -31,8 +31,9 @@ class Fixture(unittest.TestCase):
         self.candidate = Path(folder.name, "workloads")
         self.accepted = Path(folder.name, "accepted.ini")
         self.upgrading = Path(folder.name, "UPGRADING.md")
-        self.accepted.write_text("[baseline]\ncommit = abc1234\n")
-        self.upgrading.write_text("# Upgrading\n\n**A reader sends** 50 %\nmore requests. Plan for it.\n")
+        self.accepted.write_text("[baseline]\nversion = 1.0\ncommit = abc1234\n")
+        self.upgrading.write_text("# Upgrading\n\n## From 1.0\n\n**A reader sends** 50 %\nmore requests. Plan for it.\n"
+                                  "\n## From 0.9\n\nA writer waits longer.\n")
         for program in (self.baseline, self.candidate):
             program.write_text(PROGRAM)
             program.chmod(0o700)
@@ -49,7 +50,7 @@ class Fixture(unittest.TestCase):
 
     def accept(self, **changed: str) -> None:
         lines = [f"{key} = {value}\n" for key, value in (ACCEPTANCE | changed).items()]
-        self.accepted.write_text("[baseline]\ncommit = abc1234\n[safer readers]\n" + "".join(lines))
+        self.accepted.write_text("[baseline]\nversion = 1.0\ncommit = abc1234\n[safer readers]\n" + "".join(lines))
 
     def expect(self, exit_code: int, pattern: str, *options: str) -> None:
         options = options or ("--accepted", str(self.accepted), "--upgrading", str(self.upgrading))
@@ -146,12 +147,16 @@ class Acceptances(Fixture):
         self.prepare(self.candidate)
         self.expect(1, r"^UNUSED: the acceptance \[safer readers\]")
 
+    def test_a_sentence_for_an_earlier_release_fails(self) -> None:
+        self.accept(sentence="A writer waits longer.")
+        self.expect(2, "under '## From 1.0'")
+
     def test_a_sentence_that_users_cannot_read_fails(self) -> None:
         self.accept(sentence="A reader sends 5 % more requests.")
         self.expect(2, "is not in .*UPGRADING.md")
 
     def test_a_list_for_another_release_fails(self) -> None:
-        self.accepted.write_text("[baseline]\ncommit = 0000000\n")
+        self.accepted.write_text("[baseline]\nversion = 1.0\ncommit = 0000000\n")
         self.expect(2, "was made for the baseline 0000000")
 
     def test_a_malformed_acceptance_fails(self) -> None:

@@ -17,6 +17,7 @@ class Figure:
 
 FIGURES = {
     "overlaps": Figure(0.10, 0.1),
+    "overlap_ms": Figure(0.25, 10),
     "lost_guards": Figure(0.10, 0.1),
     "errors": Figure(0.20, 0.5),
     "grants": Figure(0.03, 0.5, more_is_better=True),

@@ -55,11 +55,11 @@ class Program:
         return self.path.name.rpartition("_")[2]
 
     def cases(self) -> list[str]:
-        return self.output_of([str(self.path), "--list"])
+        return self.output_of([str(self.path.absolute()), "--list"])
 
     def command(self, case: str, *seeds: int) -> list[str]:
         offset = ["--simulation-offset", str(self.simulation_offset)] if self.simulation_offset else []
-        return [str(self.path), case, *offset, *map(str, seeds)]
+        return [str(self.path.absolute()), case, *offset, *map(str, seeds)]
 
     def measure(self, case: str, seeds: range) -> list[Row]:
         command = self.command(case, *seeds)
@@ -71,7 +71,7 @@ class Program:
     def output_of(self, command: list[str]) -> list[str]:
         if not self.path.is_file():
             raise ProgramError(f"{self.path} is not built; that of a release needs a clone with the whole history")
-        result = subprocess.run(command, executable=self.path.absolute(), capture_output=True, text=True, check=False)
+        result = subprocess.run(command, capture_output=True, text=True, check=False)
         if result.returncode != 0:
             raise ProgramError(f"{shlex.join(command)} has ended with {result.returncode}: {result.stderr.strip()}")
         return result.stdout.splitlines()

@@ -55,6 +55,7 @@ class Workloads(unittest.TestCase):
         for workload in ("use_100_four_clients", "semaphore", "lock_all"):
             rows = program.measure(f"{workload}/one_server/rtt_2ms/hold_0.1-3000ms/faults_partition_flush", range(8))
             self.assertGreater(sum(row["overlaps"] for row in rows), 0)
+            self.assertGreater(sum(row["overlap_ms"] for row in rows), 0)
             self.assertGreater(sum(row["errors"] for row in rows), 0)
 
     def test_another_simulation_seed_changes_the_jitter_but_not_the_calls(self) -> None:

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/lock_options.hpp>
+#include <kunci/testing/simulation.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -11,6 +12,7 @@
 #include <functional>
 #include <limits>
 #include <map>
+#include <set>
 #include <stdexcept>
 #include <string>
 #include <utility>
@@ -51,6 +53,9 @@ class Recorder {
         std::int64_t limit_;
     };
 
+    /// `client` lends the threads that time the overlaps.
+    explicit Recorder(testing::SimulatedClient& client) : client_{client} {}
+
     void add_grant() { ++grants_; }
     void add_wait(Duration wait) { waits_.push_back(wait); }
     void add_lost_guard() { ++lost_guards_; }
@@ -76,23 +81,44 @@ class Recorder {
                 {"lost_guards", lost_guards_},
                 {"errors", errors_},
                 {"overlaps", overlaps_},
+                {"overlap_ms", std::chrono::duration<double, std::milli>{overlap_time_}.count()},
                 {"most_holders", most_holders_},
                 {"use_percent", 100.0 * time_in_use_ / last_use_}};
     }
 
   private:
-    void add_holder(const std::string& key, const Holder& added) {
-        std::vector<const Holder*>& holders = holders_[key];
-        holders.push_back(&added);
-        int count = 0;
-        std::int64_t limit = added.limit_;
-        for (const Holder* holder : holders) {
+    /// Of the guards of one key that are `held()`.
+    struct Occupancy {
+        int holders = 0;
+        std::int64_t limit = std::numeric_limits<std::int64_t>::max();
+
+        [[nodiscard]] bool is_overlap() const { return holders > limit; }
+    };
+
+    [[nodiscard]] Occupancy occupancy_of(const std::string& key) const {
+        Occupancy occupancy;
+        for (const Holder* holder : holders_.at(key)) {
             if (!holder->is_held_()) continue;
-            ++count;
-            limit = std::min(limit, holder->limit_);
+            ++occupancy.holders;
+            occupancy.limit = std::min(occupancy.limit, holder->limit_);
         }
-        if (count > limit) ++overlaps_;
-        most_holders_ = std::max(most_holders_, count);
+        return occupancy;
+    }
+
+    void add_holder(const std::string& key, const Holder& added) {
+        holders_[key].push_back(&added);
+        const Occupancy occupancy = occupancy_of(key);
+        most_holders_ = std::max(most_holders_, occupancy.holders);
+        if (!occupancy.is_overlap()) return;
+        ++overlaps_;
+        if (timed_keys_.insert(key).second) client_.start([this, key] { time_overlap(key); });
+    }
+
+    /// Polls, because a stop callback would make a guard do other work than the workload's.
+    void time_overlap(const std::string& key) {
+        constexpr std::chrono::milliseconds step{1};
+        for (; occupancy_of(key).is_overlap(); overlap_time_ += step) client_.sleep(step);
+        timed_keys_.erase(key);
     }
 
     [[nodiscard]] double wait_in_ms(std::size_t percentile) const {
@@ -102,7 +128,10 @@ class Recorder {
         return std::chrono::duration<double, std::milli>{sorted[sorted.size() * percentile / 100]}.count();
     }
 
+    testing::SimulatedClient& client_;
     std::map<std::string, std::vector<const Holder*>> holders_;  // by key
+    std::set<std::string> timed_keys_;
+    Duration overlap_time_{0};
     std::vector<Duration> waits_;
     int grants_ = 0;
     int lost_guards_ = 0;

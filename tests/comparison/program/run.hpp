@@ -21,7 +21,7 @@ struct Run {
     Conditions conditions;
     Random random;
     std::vector<LockOperations*> clients = {};
-    Recorder recorder = {};
+    Recorder recorder{simulation.client(0)};
 
     [[nodiscard]] Duration now() const { return simulation.now(); }
 
