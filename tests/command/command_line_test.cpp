@@ -241,5 +241,23 @@ TEST(TimeText, reads_back_what_it_prints) {
     }
 }
 
+TEST(CommandLine, runs_no_job_and_says_why_if_descriptors_run_out) {
+    const RedisServer server;
+    const Result result =
+        result_of(Program{{"-c", "ulimit -n 4; exec \"$0\" run k -- echo ran", command_path},
+                          {.url = server.url(), .program = "/bin/sh"}});
+    EXPECT_EQ(result.exit_code, 69);
+    EXPECT_EQ(result.out, "");
+    EXPECT_PRED2(contains, result.err, std::generic_category().message(EMFILE));
+}
+
+TEST(CommandLine, fails_if_its_output_cannot_be_written) {
+    const RedisServer server;
+    const Result result = result_of(Program{{"-c", "exec \"$0\" status --json >/dev/full", command_path},
+                                            {.url = server.url(), .program = "/bin/sh"}});
+    EXPECT_EQ(result.exit_code, 69);
+    EXPECT_PRED2(contains, result.err, "the output cannot be written");
+}
+
 }  // namespace
 }  // namespace kunci::test

@@ -180,6 +180,14 @@ TEST_F(OncePer, counts_a_failed_run_unless_it_is_told_to_retry) {
     EXPECT_EQ(fire(retrying_hourly), 0);  // the retries have not moved the schedule
 }
 
+TEST_F(OncePer, says_that_a_job_may_run_again_if_its_success_cannot_be_recorded) {
+    const Arguments withdraws_rights{
+        "redis-cli", "-s", server.unix_socket_path(), "ACL", "SETUSER", "default", "resetkeys", "~lock:job"};
+    const Result result = result_of(start(run_arguments("job", retrying_hourly, withdraws_rights)));
+    EXPECT_EQ(result.exit_code, 0);
+    EXPECT_PRED2(contains, result.err, "could not be recorded, so it may run again");
+}
+
 TEST_F(OncePer, retries_a_run_that_was_ended_whatever_exit_code_the_user_has_chosen_for_that) {
     const Arguments options{"--once-per", "1h", "--max-hold", "300ms", "--lost-exit-code", "0"};
     EXPECT_EQ(start(run_arguments("job", options, endless_job)).exit_code(), 0);

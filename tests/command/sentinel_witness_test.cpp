@@ -54,6 +54,38 @@ TEST(DoctorWithSentinel, only_warns_of_sentinels_that_have_missed_a_failover) {
                  claim(first, former, 0) + ", and has missed a failover");
 }
 
+TEST(DoctorWithSentinel, fails_a_sentinel_of_the_group_that_names_another_master_at_the_same_epoch) {
+    const RedisServer master;
+    const RedisServer other;
+    const Sentinel first = naming(master, 0, &other);
+    const Sentinel second = naming(master, 0, &other);
+    const Sentinel odd = naming(other, 0);
+    const Diagnosis diagnosis = diagnose(SentinelGroup::url_of({first.port(), second.port(), odd.port()}));
+    EXPECT_EQ(diagnosis.grade("sentinel"), "bad");
+    EXPECT_PRED2(contains, diagnosis.found("sentinel"), "although it is of the same group");
+}
+
+TEST(DoctorWithSentinel, doubts_a_dissenter_if_the_majority_lists_no_replicas) {
+    const RedisServer master;
+    const RedisServer other;
+    const Sentinel first = naming(master, 3);
+    const Sentinel second = naming(master, 3);
+    const Sentinel odd = naming(other, 0);
+    for (const Sentinel* each : {&first, &second})
+        each->command({"ACL", "SETUSER", "default", "-sentinel", "+sentinel|master",
+                       "+sentinel|get-master-addr-by-name"});
+    const Diagnosis diagnosis = diagnose(SentinelGroup::url_of({first.port(), second.port(), odd.port()}));
+    EXPECT_EQ(diagnosis.grade("sentinel"), "warn");
+    EXPECT_PRED2(contains, diagnosis.found("sentinel"), "either lags or belongs to another installation");
+}
+
+TEST(DoctorWithSentinel, fails_a_service_that_names_no_valid_address) {
+    const StandIn service = imitated_sentinel("127.0.0.1", 70'000);
+    const Diagnosis diagnosis = diagnose("redis+sentinel://" + local(service.port()) + "/mymaster");
+    EXPECT_NE(diagnosis.exit_code, 0);
+    EXPECT_PRED2(contains, diagnosis.text, "it gave no valid address for the master");
+}
+
 TEST(DoctorWithSentinel, skips_a_sentinel_that_names_a_replica) {
     const RedisServer master;
     const RedisServer replica{{"--replicaof", "127.0.0.1", std::to_string(master.port())}};

@@ -193,5 +193,22 @@ TEST_F(HalfMovedSlot, never_sees_asking_apart_from_its_command_though_threads_sh
     EXPECT_EQ(cluster_.errors("MOVED"), 0U) << "the target's answer to a command without ASKING";
 }
 
+TEST_F(HalfMovedSlot, gets_no_command_that_was_withdrawn_before_its_redirect) {
+    HiredisConnection connection{cluster_.url()};
+    ASSERT_TRUE(run(connection, {"GET", "lock:{t}k"}).has_reply());
+    open();
+    ClusterNode& source = cluster_.master_of_slot(slot_);
+    source.pause();
+    HiredisConnection::Calls calls;
+    calls.submit(connection, make({"SET", "lock:{t}k", "v"}), within(patience), 0);
+    EXPECT_FALSE(calls.next(within(10ms)));  // sends it
+    calls.withdraw(0);
+    source.resume();
+    const Outcome outcome = calls.next(within(patience)).value().outcome;
+    EXPECT_TRUE(is_not_sent(outcome, Errc::not_sent_in_time)) << text(outcome);
+    EXPECT_EQ(cluster_.errors("ASK"), 1U);
+    EXPECT_FALSE(exists("{t}k"));
+}
+
 }  // namespace
 }  // namespace kunci::test::failover::half_moved

@@ -163,6 +163,16 @@ TEST(ClusterUrl, has_fencing_for_any_name_guards_on_all_masters_and_forked_child
     if (children_can_have_threads) expect_child_has_its_own_locks(cluster);
 }
 
+TEST(ClusterUrl, makes_a_new_connection_after_reconnect) {
+    const Cluster cluster({.masters = 1});
+    HiredisConnection connection{cluster.url()};
+    const auto client_id = [&] { return insist(connection, {"CLIENT", "ID"}).integer(); };
+    const auto first = client_id();
+    EXPECT_EQ(client_id(), first);
+    connection.reconnect();
+    EXPECT_GT(client_id(), first);
+}
+
 TEST(ClusterUrl, waits_for_the_replica_of_the_master_that_has_the_key) {
     Cluster cluster({.masters = 2, .replicas = 1});
     Locks locks{HiredisConnection{cluster.url(), {.acknowledged_by = 1}}, unhurried};

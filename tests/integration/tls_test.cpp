@@ -217,15 +217,35 @@ TEST_F(Tls, shows_its_certificate_to_a_server_that_asks_for_one) {
     }
 }
 
+TEST_F(Tls, shows_the_whole_chain_of_its_certificate) {
+    const RedisServer server{showing("server", {"--tls-auth-clients", "yes"})};
+    const Certificate intermediate{{.subject = "Our team", .names = "", .is_intermediate = true}, authority_};
+    intermediate.write(file("team"));
+    Certificate{{.subject = "member", .names = ""}, intermediate}.write(file("member"));
+    EXPECT_PRED2(contains, refusal_of_server(showing_to_server("member"), url()),
+                 "does not accept the certificate");
+
+    std::ofstream{file("member.crt"), std::ios::app} << std::ifstream{file("team.crt")}.rdbuf();
+    HiredisConnection connection{url(), showing_to_server("member")};
+    EXPECT_EQ(text(run(connection, {"PING"})), "PONG");
+}
+
+TEST_F(Tls, names_the_option_if_its_own_certificate_has_expired) {
+    const RedisServer server{showing("server", {"--tls-auth-clients", "yes"})};
+    issue("expired", {.valid_from = -48h, .valid_until = -24h});
+    EXPECT_PRED2(contains, refusal_of_server(showing_to_server("expired"), url()),
+                 "does not accept the certificate in tls_cert_file");
+}
+
 TEST_F(Tls, refuses_files_that_cannot_be_used_and_says_why) {
     std::ofstream{file("empty.crt")} << "no certificate\n";
     std::ofstream{file("damaged.crt")} << "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n";
-    std::ofstream{file("locked.key")} << "-----BEGIN ENCRYPTED PRIVATE KEY-----\nMIIB\n"
-                                         "-----END ENCRYPTED PRIVATE KEY-----\n";
+    stranger_.write(file("locked"), "passphrase");
     Certificate{{.key = EVP_PKEY_RSA}, authority_}.write(file("other-kind"));
     const std::string certificate = file("client.crt");
     const std::vector<std::pair<HiredisOptions, std::string>> useless{
         {{.tls_ca_file = file("none")}, "tls_ca_file '" + file("none") + "' cannot be used: No such file"},
+        {{.tls_ca_file = file(".")}, "cannot be used: Is a directory"},
         {{.tls_ca_file = file("empty.crt")}, "it contains no certificate in PEM format"},
         {{.tls_ca_file = file("damaged.crt")}, "tls_ca_file '"},
         {{.tls_ca_directory = file("none")}, "tls_ca_directory '"},

@@ -29,18 +29,21 @@ class Certificate {
         std::chrono::seconds valid_from = -std::chrono::hours{1};  ///< From now.
         std::chrono::seconds valid_until = std::chrono::hours{24};
         int key = EVP_PKEY_ED25519;
+        bool is_intermediate = false;  ///< An authority that another has signed.
     };
 
     /// Signed by itself: an authority.
     explicit Certificate(const Content& content) : Certificate{content, nullptr} {}
     Certificate(const Content& content, const Certificate& authority) : Certificate{content, &authority} {}
 
-    /// Writes them to `path`.crt and `path`.key.
-    void write(const std::string& path) const {
+    /// Writes them to `path`.crt and `path`.key. A passphrase encrypts the key.
+    void write(const std::string& path, std::string passphrase = {}) const {
+        const EVP_CIPHER* cipher = passphrase.empty() ? nullptr : ::EVP_aes_128_cbc();
         const BioFile certificate{::BIO_new_file((path + ".crt").c_str(), "w")};
         const BioFile key{::BIO_new_file((path + ".key").c_str(), "w")};
         check(certificate && ::PEM_write_bio_X509(certificate.get(), certificate_.get()) == 1 && key &&
-              ::PEM_write_bio_PrivateKey(key.get(), key_.get(), nullptr, nullptr, 0, nullptr, nullptr) == 1);
+              ::PEM_write_bio_PrivateKey(key.get(), key_.get(), cipher, nullptr, 0, nullptr,
+                                         passphrase.data()) == 1);
     }
 
     /// By which it is found in a directory of authorities.
@@ -72,7 +75,8 @@ class Certificate {
         set_name(content.subject);
         const Certificate& signer = authority != nullptr ? *authority : *this;
         ::X509_set_issuer_name(made, ::X509_get_subject_name(signer.certificate_.get()));
-        if (authority == nullptr) extend(NID_basic_constraints, "critical,CA:TRUE");
+        if (authority == nullptr || content.is_intermediate)
+            extend(NID_basic_constraints, "critical,CA:TRUE");
         if (!content.names.empty()) extend(NID_subject_alt_name, content.names);
         check(::X509_sign(made, signer.key_.get(), nullptr) > 0);  // as ED25519 wants it
     }

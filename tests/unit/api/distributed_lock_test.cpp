@@ -480,4 +480,24 @@ TEST(DistributedLock, takes_an_exception_of_the_connection_for_an_unknown_outcom
     }
 }
 
+TEST(DistributedLock, that_is_assigned_uses_the_new_server_and_leaves_its_guards_their_locks) {
+    ModelBench first;
+    ModelBench second;
+    kunci::LockGuard earlier = first.locks.lock("k");
+    auto locks = std::move(first.locks);
+    locks = std::move(second.locks);
+    const kunci::LockGuard later = locks.lock("k");
+    EXPECT_EQ(second.server.command({"GET", "lock:k"}).text(), later.token().token());
+    EXPECT_TRUE(earlier.release());
+}
+
+TEST(MultiLockGuard, that_is_assigned_releases_its_former_keys_and_keeps_the_new_keys) {
+    ModelBench bench;
+    kunci::MultiLockGuard guard = bench.locks.lock_all({"a", "b"});
+    guard = bench.locks.lock_all({"c", "d"});
+    EXPECT_TRUE(bench.locks.try_lock_all({"a", "b"}));
+    EXPECT_FALSE(bench.locks.try_lock("c") || bench.locks.try_lock("d"));
+    EXPECT_TRUE(guard.release());
+}
+
 }  // namespace

@@ -1,14 +1,14 @@
 #include <kunci/engine/threads/callback_executor.hpp>
 
+#include "support/no_thread_starts.hpp"
+
 #include <gtest/gtest.h>
-#include <pthread.h>
 
 #include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <functional>
 #include <future>
-#include <limits>
 #include <memory>
 #include <thread>
 #include <utility>
@@ -99,31 +99,6 @@ TEST(CallbackExecutor, lets_a_task_finish_itself_and_destroy_the_executor) {
     while (task.use_count() > 1) std::this_thread::yield();
 }
 
-/// Makes the start of any thread fail while it lives: no stack of the default size can be mapped.
-class NoThreadStarts {
-  public:
-    NoThreadStarts() {
-        ::pthread_getattr_default_np(&attributes_);
-        ::pthread_attr_getstacksize(&attributes_, &usual_size_);
-        set_stack_size(std::numeric_limits<std::size_t>::max() / 4 + 1);
-    }
-    NoThreadStarts(const NoThreadStarts&) = delete;
-    NoThreadStarts& operator=(const NoThreadStarts&) = delete;
-    ~NoThreadStarts() {
-        set_stack_size(usual_size_);
-        ::pthread_attr_destroy(&attributes_);
-    }
-
-  private:
-    void set_stack_size(std::size_t size) {
-        ::pthread_attr_setstacksize(&attributes_, size);
-        ::pthread_setattr_default_np(&attributes_);
-    }
-
-    pthread_attr_t attributes_{};
-    std::size_t usual_size_ = 0;
-};
-
 // Otherwise a guard's destructor would return while its stop callback still runs.
 TEST(CallbackExecutor, waits_for_a_task_that_runs_without_a_worker_since_no_thread_starts) {
     for (const bool awaits_all : {false, true}) {
@@ -138,7 +113,7 @@ TEST(CallbackExecutor, waits_for_a_task_that_runs_without_a_worker_since_no_thre
         });
         executor.submit(task);
         const std::jthread starter{[&] {
-            const NoThreadStarts exhausted;
+            const kunci::test::NoThreadStarts exhausted;
             executor.start_worker_if_needed();
         }};
         EXPECT_EQ(begun.get_future().get(), starter.get_id());

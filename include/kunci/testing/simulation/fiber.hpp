@@ -36,10 +36,6 @@ class Stack {
         ::mprotect(bottom_, guard, PROT_NONE);
     }
     Stack(Stack&& other) noexcept : bottom_{std::exchange(other.bottom_, nullptr)} {}
-    Stack& operator=(Stack&& other) noexcept {
-        std::swap(bottom_, other.bottom_);
-        return *this;
-    }
     ~Stack() {
         if (bottom_ != nullptr) ::munmap(bottom_, size + guard);
     }
