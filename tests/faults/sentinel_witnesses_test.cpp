@@ -48,7 +48,9 @@ TEST(SentinelWitnesses, a_foreign_one_with_a_greater_epoch_moves_neither_a_runni
     ASSERT_TRUE(poll_until([&] { return is_asked(foreign); }, patience));
     EXPECT_TRUE(has(ours, running.lock("later", lasting)));
     // A new client waits only briefly for a second opinion.
-    EXPECT_TRUE(has(ours, client(url).lock("new", lasting))) << repeat_if_stalled(200ms);
+    Locks started_later = client(url);
+    ASSERT_TRUE(has(ours, started_later.lock("new", lasting))) << repeat_if_stalled(200ms);
+    EXPECT_FALSE(started_later.try_lock("k"));
     EXPECT_TRUE(guard.held());
 }
 
