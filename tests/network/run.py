@@ -34,7 +34,7 @@ def scenario_names(pattern: str) -> list[str]:
 
 def parse_arguments() -> argparse.Namespace:
     server = os.environ.get("KUNCI_TEST_REDIS_SERVER") or shutil.which("redis-server") or BUILD / "tools/redis-server"
-    seed = os.environ.get("KUNCI_TEST_SEED") or random.randrange(10**6)
+    seed = os.environ.get("KUNCI_TEST_SEED") or os.environ.get("KUNCI_TEST_RANDOM_SEED") or random.randrange(10**6)
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     add = parser.add_argument
     add("scenarios", nargs="+", type=scenario_names, metavar="SCENARIO", help="a name, a pattern or a label")

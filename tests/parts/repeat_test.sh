@@ -29,3 +29,6 @@ expect too_briefly fails 1 0
 expect with_an_unmarked_failure fails 1 0
 expect with_an_exception fails 1 0
 expect with_a_crash fails 1 0
+
+seeds=$("$repeat_after_stall" sh -c 'printenv KUNCI_TEST_RANDOM_SEED; exit 75' | grep -xE '[0-9]+' | uniq -c) || true
+[[ $seeds =~ ^\ *4\ [0-9]+$ ]] || die "the runs of one test have these seeds: $seeds"

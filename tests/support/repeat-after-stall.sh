@@ -4,6 +4,8 @@
 # It then also adds a line to the file KUNCI_TEST_REPEAT_LOG, for the summary of tests/run.
 failed_after_stall=75
 most_runs=4
+# A test that draws its faults must meet the same faults in each run. Otherwise it could pass by drawing milder faults.
+export KUNCI_TEST_RANDOM_SEED=$((RANDOM * 32768 + RANDOM))
 
 for ((run = 1; run <= most_runs; ++run)); do
     [ "$run" -eq 1 ] || echo "Run $run of at most $most_runs, because the last run has failed after a stall:"
