@@ -1,6 +1,7 @@
 // A slot stays open between two masters. A key is then at the source, at the target, or nowhere. Redis refuses
 // a command with several keys unless one node has them all.
 #include "support/cluster_load.hpp"
+#include "support/kernel_sockets.hpp"
 #include "support/outcomes.hpp"
 
 #include <gtest/gtest.h>
@@ -200,8 +201,13 @@ TEST_F(HalfMovedSlot, gets_no_command_that_was_withdrawn_before_its_redirect) {
     ClusterNode& source = cluster_.master_of_slot(slot_);
     source.pause();
     HiredisConnection::Calls calls;
-    calls.submit(connection, make({"SET", "lock:{t}k", "v"}), within(patience), 0);
-    EXPECT_FALSE(calls.next(within(10ms)));  // sends it
+    const std::string value(4096, 'v');  // longer than what other nodes send to the source
+    calls.submit(connection, make({"SET", "lock:{t}k", value}), within(patience), 0);
+    const auto has_arrived = [&] {
+        EXPECT_FALSE(calls.next(within(1ms)));  // sends it
+        return most_unread_at(source.port()) > value.size();
+    };
+    ASSERT_TRUE(poll_until(has_arrived, patience));
     calls.withdraw(0);
     source.resume();
     const Outcome outcome = calls.next(within(patience)).value().outcome;

@@ -10,7 +10,6 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <fstream>
 
 #ifdef KUNCI_TLS
@@ -47,7 +46,7 @@ class Orphans : public ::testing::TestWithParam<Setting> {
             Client locks = runtime->client({url_of(port_)}, {.operation_timeout = 150ms});
             connect_slowly(locks);
             program(locks);
-            ::_exit(poll_until([&] { return unread() >= 2 * key_.size(); }, 2s) ? 0 : 1);
+            ::_exit(poll_until([&] { return most_unread_at(port_) >= 2 * key_.size(); }, 2s) ? 0 : 1);
         });
         server_.resume();
         EXPECT_TRUE(has_run) << repeat_if_stalled(100ms);
@@ -101,19 +100,11 @@ class Orphans : public ::testing::TestWithParam<Setting> {
     void connect_slowly(Client& locks) const {
         stall();
         const std::jthread resumer{[&] {
-            poll_until([&] { return unread() > 1; }, in_the_end);
+            poll_until([&] { return most_unread_at(port_) > 1; }, in_the_end);
             let_pass(400ms);
             ::kill(server_.pid(), SIGCONT);
         }};
         take_and_release(locks);
-    }
-
-    [[nodiscard]] std::size_t unread() const {
-        std::size_t most = 0;
-        for (const KernelSocket& each : kernel_sockets()) {
-            if (each.local_port == port_) most = std::max(most, each.unread);
-        }
-        return most;
     }
 };
 

@@ -4,6 +4,7 @@
 
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <fstream>
@@ -53,6 +54,15 @@ struct KernelSocket {
         if (each.remote_port == port && each.undelivered != 0) found.insert(each.local_address);
     }
     return found;
+}
+
+/// The most bytes that the server at the port has left unread on one connection.
+[[nodiscard]] inline std::size_t most_unread_at(int port) {
+    std::size_t most = 0;
+    for (const KernelSocket& each : kernel_sockets()) {
+        if (each.local_port == port) most = std::max(most, each.unread);
+    }
+    return most;
 }
 
 /// Makes the socket drop all that arrives, without an ACK. Returns whether it does.
