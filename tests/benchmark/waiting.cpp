@@ -1,4 +1,5 @@
 // What waiting costs, and what it costs that everybody gets a turn. See --help.
+#include <kunci/connection/server_info.hpp>
 #include <kunci/distributed_mutex.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
@@ -203,9 +204,8 @@ class Standby {
     }
 
     [[nodiscard]] std::size_t writes() const {
-        constexpr std::string_view label = "rdb_changes_since_last_save:";
-        const std::string info = server_.cli({"INFO", "persistence"});
-        return std::stoul(info.substr(info.find(label) + label.size()));
+        const std::string info = server_.command({"INFO", "persistence"}).text();
+        return std::stoul(std::string{info_field(info, "rdb_changes_since_last_save").value()});
     }
 
     const test::RedisServer server_;

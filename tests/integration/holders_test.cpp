@@ -1,4 +1,5 @@
 // `holders()` of the blocking client, against real servers.
+#include <kunci/connection/server_info.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 #include <kunci/scripts/holders_script.hpp>
@@ -110,8 +111,8 @@ TEST_F(Holders, leaves_out_the_dead_and_the_overdue_and_writes_nothing) {
     server_.command(
         {"HSET", "waiters-alive:{lock:k}", "overdue", "1 1000 polls", "alive", far_ahead_ + "000 1000"});
     const auto changes = [&] {
-        const std::string info = server_.cli({"INFO", "persistence"});
-        return std::stol(info.substr(info.find(':', info.find("rdb_changes_since_last_save")) + 1));
+        const std::string info = server_.command({"INFO", "persistence"}).text();
+        return std::stol(std::string{info_field(info, "rdb_changes_since_last_save").value()});
     };
     const long before = changes();
     const LockHolders holders = locks_.holders("k");

@@ -133,7 +133,7 @@ class Stage : public ::testing::Test {
     /// A key that a Redlock's guard has just claimed counts once the other servers have confirmed the lock. That takes
     /// a round trip, and shows nowhere.
     void let_claims_count() const {
-        if (is_redlock()) poll_until([] { return false; }, Bound{200ms});
+        if (is_redlock()) let_pass(Bound{200ms});
     }
 
     /// Whether a guard that has just been destroyed has given its lock back. Only a blocking guard waits for that, and

@@ -107,6 +107,12 @@ inline void let_pass(std::chrono::milliseconds time) {
     }
 }
 
+/// The same, but the longest stall meanwhile does not count.
+inline void let_pass(Bound time) {
+    const TimePoint begun = SteadyClock::now();
+    while (!Patience{time}.is_over(begun)) let_pass(std::chrono::milliseconds{1});
+}
+
 /// Whether the key is gone in time.
 inline bool gone(const RedisServer& server, std::string_view key, const Patience& longest_wait) {
     return poll_until([&] { return server.command({"EXISTS", key}).integer() == 0; }, longest_wait);

@@ -2,14 +2,13 @@
 
 #include "built_file.hpp"
 #include "redis_server.hpp"
+#include "wall_clock_file.hpp"
 
 #include <fcntl.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include <atomic>
 #include <chrono>
-#include <cstdint>
 #include <stdexcept>
 #include <string>
 #include <vector>
@@ -22,16 +21,16 @@ class WallClock {
   public:
     WallClock() {
         const int fd = ::open(path().c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-        if (fd < 0 || ::ftruncate(fd, sizeof(Offsets)) != 0)
+        if (fd < 0 || ::ftruncate(fd, sizeof(ClockOffsets)) != 0)
             throw std::runtime_error("wall clock: " + path());
-        void* page = ::mmap(nullptr, sizeof(Offsets), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+        void* page = ::mmap(nullptr, sizeof(ClockOffsets), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
         ::close(fd);
         if (page == MAP_FAILED) throw std::runtime_error("wall clock: mmap");
-        offsets_ = static_cast<Offsets*>(page);
+        offsets_ = static_cast<ClockOffsets*>(page);
     }
     WallClock(const WallClock&) = delete;
     WallClock& operator=(const WallClock&) = delete;
-    ~WallClock() { ::munmap(offsets_, sizeof(Offsets)); }
+    ~WallClock() { ::munmap(offsets_, sizeof(ClockOffsets)); }
 
     /// Sets it forward, or back.
     void step(std::chrono::nanoseconds by) { offsets_->wall += by.count(); }
@@ -48,15 +47,10 @@ class WallClock {
     }
 
   private:
-    struct Offsets {
-        std::atomic<std::int64_t> wall;
-        std::atomic<std::int64_t> boot;
-    };
-
     [[nodiscard]] std::string path() const { return directory_.file("offset"); }
 
     TemporaryDirectory directory_;
-    Offsets* offsets_;
+    ClockOffsets* offsets_;
 };
 
 }  // namespace kunci::test

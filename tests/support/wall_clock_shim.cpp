@@ -1,32 +1,23 @@
 // Preloaded into a process: shifts its wall clock and its boot clock by what another process writes into a file,
 // and slows its name look-ups down. The other clocks are left alone.
+#include "wall_clock_file.hpp"
+
 #include <dlfcn.h>
-#include <fcntl.h>
 #include <netdb.h>
-#include <sys/mman.h>
 #include <sys/time.h>
 #include <time.h>
 #include <unistd.h>
 
-#include <atomic>
 #include <cstdint>
 #include <cstdlib>
 
 namespace {
 
-using Offset = std::atomic<std::int64_t>;
-
-/// In nanoseconds; lives in the file that KUNCI_WALL_CLOCK names. That of the wall clock comes first.
+/// In nanoseconds.
 std::int64_t offset_of(clockid_t id) {
-    static const Offset* const shared = []() -> const Offset* {
-        const char* path = std::getenv("KUNCI_WALL_CLOCK");
-        const int fd = path != nullptr ? ::open(path, O_RDONLY | O_CLOEXEC) : -1;
-        if (fd < 0) return nullptr;
-        void* page = ::mmap(nullptr, 2 * sizeof(Offset), PROT_READ, MAP_SHARED, fd, 0);
-        ::close(fd);
-        return page != MAP_FAILED ? static_cast<const Offset*>(page) : nullptr;
-    }();
-    return shared != nullptr ? shared[id == CLOCK_BOOTTIME ? 1 : 0].load() : 0;
+    static const auto* const offsets = kunci::test::map_clock_offsets();
+    if (offsets == nullptr) return 0;
+    return id == CLOCK_BOOTTIME ? offsets->boot : offsets->wall;
 }
 
 template <typename Function>

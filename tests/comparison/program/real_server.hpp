@@ -3,6 +3,7 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/connection/server_info.hpp>
 
 #include "recorder.hpp"
 #include "support/raw_client.hpp"
@@ -11,7 +12,6 @@
 
 #include <cassert>
 #include <chrono>
-#include <cstddef>
 #include <functional>
 #include <initializer_list>
 #include <map>
@@ -61,10 +61,8 @@ class RealServer {
     /// What the clients have cost the server so far.
     [[nodiscard]] Figures costs() {
         const std::string info = commands_.command({"INFO"}).text();
-        const auto field = [&info](const std::string& name) {
-            const std::size_t at = info.find(name + ':');
-            if (at == std::string::npos) throw std::runtime_error("INFO lacks " + name);
-            return std::stod(info.substr(at + name.size() + 1));
+        const auto field = [&info](std::string_view name) {
+            return std::stod(std::string{info_field(info, name).value()});
         };
         const double commands = field("total_commands_processed") - own_commands_;
         ++own_commands_;

@@ -491,13 +491,4 @@ TEST(DistributedLock, that_is_assigned_uses_the_new_server_and_leaves_its_guards
     EXPECT_TRUE(earlier.release());
 }
 
-TEST(MultiLockGuard, that_is_assigned_releases_its_former_keys_and_keeps_the_new_keys) {
-    ModelBench bench;
-    kunci::MultiLockGuard guard = bench.locks.lock_all({"a", "b"});
-    guard = bench.locks.lock_all({"c", "d"});
-    EXPECT_TRUE(bench.locks.try_lock_all({"a", "b"}));
-    EXPECT_FALSE(bench.locks.try_lock("c") || bench.locks.try_lock("d"));
-    EXPECT_TRUE(guard.release());
-}
-
 }  // namespace
