@@ -6,6 +6,7 @@ set(KUNCI_COMPARE_WITH "" CACHE STRING "Further commits, for each of which there
 include(${PROJECT_SOURCE_DIR}/cmake/kunci-releases.cmake)
 add_library(kunci_frozen_clock_shim MODULE comparison/program/frozen_clock_shim.cpp)
 target_link_libraries(kunci_frozen_clock_shim PRIVATE kunci_dev_settings)
+target_compile_features(kunci_frozen_clock_shim PRIVATE cxx_std_20)
 
 function(set_up_workloads target)
     kunci_optimise(${target})
