@@ -74,10 +74,11 @@ TEST(LockOnRedis, sends_nothing_of_a_tenure_after_its_release) {
     const RedisServer server;
     auto locks = client(server);
     Monitor monitor{server};
-    constexpr int cycles = 2000;
-    for (int i = 0; i < cycles; ++i) {
+    std::set<std::string> tokens;
+    for (int i = 0; i < 2000; ++i) {
         // So short that refreshes are always due around the release.
         auto guard = locks.lock("k", {.ttl = 30ms, .wait_timeout = 10s});
+        ASSERT_TRUE(tokens.emplace(guard.token().token()).second);
         const auto valid_until = guard.valid_until();
         const bool released = guard.release();
         const auto now = locks.now();
@@ -88,21 +89,17 @@ TEST(LockOnRedis, sends_nothing_of_a_tenure_after_its_release) {
     const auto seen = monitor.stop();
     EXPECT_TRUE(poll_until([&] { return server.command({"DBSIZE"}).integer() == 0; }, 10s));
     std::set<std::string> released;
-    std::size_t sets = 0;
     for (const auto& command : seen) {
-        if (command[0] == "SUBSCRIBE" || command[0] == "PUBLISH")
-            continue;  // a late refresh has made it wait
-        const bool set = command[0] == "SET";
-        const auto& token = set ? command[2] : command[command[2] == "1" ? 4 : 5];  // behind the keys
-        const bool release =
-            !set && (command[1] == scripts::hand_over.sha1 || command[1] == scripts::hand_over.text);
-        ASSERT_TRUE(release || !released.contains(token)) << "a command after the release";
-        sets += command[0] == "SET" ? 1U : 0U;
-        if (release && !token.starts_with("probe:") && !token.ends_with(scripts::waiter_suffix))
-            released.insert(token);
+        // After a stall there are also commands of no tenure, such as those of a waiter.
+        const auto token =
+            std::ranges::find_if(command, [&](const auto& word) { return tokens.contains(word); });
+        if (token == command.end()) continue;
+        const bool is_release =
+            command.at(1) == scripts::hand_over.sha1 || command.at(1) == scripts::hand_over.text;
+        ASSERT_TRUE(is_release || !released.contains(*token)) << "a command after the release";
+        if (is_release) released.insert(*token);
     }
-    EXPECT_EQ(sets, static_cast<std::size_t>(cycles));
-    EXPECT_EQ(released.size(), static_cast<std::size_t>(cycles));
+    EXPECT_EQ(released.size(), tokens.size());
 }
 
 // laravel/framework#31166
