@@ -78,7 +78,7 @@ foreach(servers 1 3)
         add_simulation(event_loop_${name}_${servers} ${schedules} --${name} --servers ${servers} --event-loop)
     endforeach()
 endforeach()
-if(NOT KUNCI_SANITIZE)  # a sanitizer is slow with thousands of fibers
+if(NOT KUNCI_SANITIZE AND NOT KUNCI_COVERAGE)  # those builds are slow with thousands of fibers
     add_simulation(burst 2 --burst --servers 1)
     add_simulation(event_loop_burst 2 --burst --event-loop --servers 1)
     add_simulation(event_loop_burst_on_three_servers 2 --burst --event-loop --servers 3)
