@@ -52,11 +52,12 @@ class SharedRedlock : public ::testing::Test {
             std::ranges::min_element(links_, {}, [](const Relay& each) { return each.url(); });
         return static_cast<std::size_t>(lowest - links_.begin());
     }
-    /// On that node, a release then takes two slow round trips, and the claim of a reader one.
-    void let_claims_overtake_releases() {
+    /// On that node, a release then takes two slow round trips, and the claim of a reader one. The other nodes
+    /// need one fast round trip: a try does not wait for their votes once that node has refused.
+    void let_claims_overtake_releases(std::chrono::milliseconds round_trip) {
         forget_scripts(nodes_[link_of_queue()]);
-        nodes_[link_of_queue()].command({"SCRIPT", "LOAD", scripts::shared_claim.text});
-        links_[link_of_queue()].delay(Relay::Way::to_client, 50ms, 50ms);
+        for (std::size_t i = 0; i < 3; ++i) nodes_[i].command({"SCRIPT", "LOAD", scripts::shared_claim.text});
+        links_[link_of_queue()].delay(Relay::Way::to_client, round_trip, round_trip);
     }
 
     ThreeNodes nodes_;
@@ -122,7 +123,7 @@ TEST_F(SharedRedlock, lets_in_a_reader_that_overtakes_the_release_of_its_own_cli
     RecordingObserver observer;
     Quorum locks = nodes_.client(relayed_urls(), {.operation_timeout = 10s, .observer = &observer});
     const LockToken writer = acquire_everywhere(locks, "k", {.ttl = 5min}, nodes_.servers());
-    let_claims_overtake_releases();
+    let_claims_overtake_releases(200ms);  // a reader awaits a veto for 250 ms
     ASSERT_TRUE(locks.release(writer));
     ASSERT_TRUE(locks.try_lock("k", reading()));
     // A refused reader would get in too: it awaits the release, and tries again.
@@ -130,7 +131,7 @@ TEST_F(SharedRedlock, lets_in_a_reader_that_overtakes_the_release_of_its_own_cli
     for (const auto& each : observer.seen()) {
         if (each.event.kind == Event::Kind::acquired) attempts = each.event.attempts;
     }
-    EXPECT_EQ(attempts, 1U);
+    EXPECT_EQ(attempts, 1U) << repeat_if_stalled(100ms);
 }
 
 TEST_F(SharedRedlock, lets_in_a_reader_right_after_a_writer_of_its_own_client_has_given_up) {
@@ -139,7 +140,7 @@ TEST_F(SharedRedlock, lets_in_a_reader_right_after_a_writer_of_its_own_client_ha
     {
         const Contender writer{locks, sleepy};
         ASSERT_TRUE(queue_reaches(nodes_[link_of_queue()], 1));
-        let_claims_overtake_releases();
+        let_claims_overtake_releases(50ms);
     }
     EXPECT_TRUE(locks.try_lock("k", reading()));
 }
