@@ -74,11 +74,12 @@ TEST(LockOnRedis, sends_nothing_of_a_tenure_after_its_release) {
     const RedisServer server;
     auto locks = client(server);
     Monitor monitor{server};
-    std::set<std::string> tokens;
-    for (int i = 0; i < 2000; ++i) {
+    constexpr std::size_t cycles = 2000;
+    std::set<std::string> held;
+    for (std::size_t i = 0; i < cycles; ++i) {
         // So short that refreshes are always due around the release.
         auto guard = locks.lock("k", {.ttl = 30ms, .wait_timeout = 10s});
-        ASSERT_TRUE(tokens.emplace(guard.token().token()).second);
+        ASSERT_TRUE(held.emplace(guard.token().token()).second);
         const auto valid_until = guard.valid_until();
         const bool released = guard.release();
         const auto now = locks.now();
@@ -88,8 +89,14 @@ TEST(LockOnRedis, sends_nothing_of_a_tenure_after_its_release) {
     }
     const auto seen = monitor.stop();
     EXPECT_TRUE(poll_until([&] { return server.command({"DBSIZE"}).integer() == 0; }, 10s));
+    std::set<std::string> tokens = held;
     std::set<std::string> released;
+    std::size_t sets = 0;
     for (const auto& command : seen) {
+        if (command.at(0) == "SET") {
+            ++sets;
+            tokens.insert(command.at(2));  // its grant may have come too late for a guard
+        }
         // After a stall there are also commands of no tenure, such as those of a waiter.
         const auto token =
             std::ranges::find_if(command, [&](const auto& word) { return tokens.contains(word); });
@@ -99,7 +106,8 @@ TEST(LockOnRedis, sends_nothing_of_a_tenure_after_its_release) {
         ASSERT_TRUE(is_release || !released.contains(*token)) << "a command after the release";
         if (is_release) released.insert(*token);
     }
-    EXPECT_EQ(released.size(), tokens.size());
+    for (const std::string& token : held) EXPECT_TRUE(released.contains(token)) << token;
+    EXPECT_EQ(sets, cycles);
 }
 
 // laravel/framework#31166
