@@ -4,7 +4,7 @@ kunci_optimise(kunci_simulate)
 
 function(add_simulation name schedules)
     if(KUNCI_SANITIZE OR KUNCI_COVERAGE)
-        math(EXPR schedules "${schedules} / 50")
+        math(EXPR schedules "(${schedules} + 49) / 50")
     elseif(KUNCI_BRIEF_TESTS)
         math(EXPR schedules "(${schedules} + 4) / 5")
     endif()
@@ -78,7 +78,7 @@ foreach(servers 1 3)
         add_simulation(event_loop_${name}_${servers} ${schedules} --${name} --servers ${servers} --event-loop)
     endforeach()
 endforeach()
-if(NOT KUNCI_SANITIZE AND NOT KUNCI_COVERAGE)  # those builds are slow with thousands of fibers
+if(NOT KUNCI_SANITIZE AND NOT KUNCI_COVERAGE)  # a seed has thousands of fibers
     add_simulation(burst 2 --burst --servers 1)
     add_simulation(event_loop_burst 2 --burst --event-loop --servers 1)
     add_simulation(event_loop_burst_on_three_servers 2 --burst --event-loop --servers 3)
