@@ -1,5 +1,4 @@
 // What waiting costs, and what it costs that everybody gets a turn. See --help.
-#include <kunci/connection/server_info.hpp>
 #include <kunci/distributed_mutex.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
@@ -185,13 +184,13 @@ void print_queues(const Scale& scale, Judge& judge) {
 class Standby {
   public:
     void begin_count() {
-        writes_before_ = writes();
+        writes_before_ = server_.writes();
         begin_ = monotonic_now();
     }
 
     void print(Judge& judge) {
         const auto time = monotonic_now() - begin_;
-        const double rate = a_second(writes() - writes_before_, time);
+        const double rate = a_second(server_.writes() - writes_before_, time);
         waiter_.end();
         std::cout << "\nAn idle waiter.\n\n| seconds | writes a second | bound | |\n|---|---|---|---|\n| "
                   << time / 1s << " | " << rate << " | " << bound::writes_a_second << " | "
@@ -201,11 +200,6 @@ class Standby {
   private:
     static void wait(LockOperations& locks, std::size_t /*number*/, const LockOptions& how) {
         const auto guard = locks.lock("leader", how);
-    }
-
-    [[nodiscard]] std::size_t writes() const {
-        const std::string info = server_.command({"INFO", "persistence"}).text();
-        return std::stoul(std::string{info_field(info, "rdb_changes_since_last_save").value()});
     }
 
     const test::RedisServer server_;

@@ -1,5 +1,4 @@
 // What waiting writes, how dead entries leave, and how the queue moves to a new master.
-#include <kunci/connection/server_info.hpp>
 
 #include "hand_off_bench.hpp"
 #include "support/sentinel_group.hpp"
@@ -12,20 +11,15 @@
 
 namespace kunci::test::hand_off::upkeep {
 
-[[nodiscard]] double writes_on(const RedisServer& server) {
-    const std::string info = server.cli({"INFO", "persistence"});
-    return std::stod(std::string{info_field(info, "rdb_changes_since_last_save").value()});
-}
-
 TEST(QueueUpkeep, most_polls_write_nothing) {
     const RedisServer server;
     server.command({"SET", "lock:k", "foreign"});
     const Queued waiters{server, 1, polling};
     double writes = 0;
     const std::chrono::duration<double> took = time_of([&] {
-        writes = -writes_on(server);
+        const std::size_t before = server.writes();
         EXPECT_TRUE(poll_until([&] { return server.executed("zscore") >= 50; }, in_the_end));
-        writes += writes_on(server);
+        writes = static_cast<double>(server.writes() - before);
     });
     // The three keys get their longer life once.
     EXPECT_LE(writes, 3 + 1 + took.count()) << repeat_if_stalled(200ms);

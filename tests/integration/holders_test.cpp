@@ -1,5 +1,4 @@
 // `holders()` of the blocking client, against real servers.
-#include <kunci/connection/server_info.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 #include <kunci/scripts/holders_script.hpp>
@@ -110,16 +109,12 @@ TEST_F(Holders, leaves_out_the_dead_and_the_overdue_and_writes_nothing) {
     server_.command({"ZADD", "waiters-order:{lock:k}", "1", "overdue", "2", "alive", "3", "without entry"});
     server_.command(
         {"HSET", "waiters-alive:{lock:k}", "overdue", "1 1000 polls", "alive", far_ahead_ + "000 1000"});
-    const auto changes = [&] {
-        const std::string info = server_.command({"INFO", "persistence"}).text();
-        return std::stol(std::string{info_field(info, "rdb_changes_since_last_save").value()});
-    };
-    const long before = changes();
+    const std::size_t before = server_.writes();
     const LockHolders holders = locks_.holders("k");
     EXPECT_EQ(labels_in(holders), Words{"web-1"});
     EXPECT_EQ(holders,
               (LockHolders{.locked = true, .shared = true, .count = 1, .list = holders.list, .waiters = 1}));
-    EXPECT_EQ(changes(), before);
+    EXPECT_EQ(server_.writes(), before);
 }
 
 TEST_F(Holders, counts_the_waiters_as_they_come_and_go) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
+#include <kunci/connection/server_info.hpp>
 
 #include "child_process.hpp"
 #include "over_tls.hpp"
@@ -127,6 +128,12 @@ class RedisServer {
         const std::string label = "cmdstat_" + command + ":calls=";
         const auto at = statistics.find(label);
         return at == std::string::npos ? 0 : std::stoul(statistics.substr(at + label.size()));
+    }
+
+    /// How many changes it has made to its keys since it last saved them.
+    [[nodiscard]] std::size_t writes() const {
+        const std::string info = cli({"INFO", "persistence"});
+        return std::stoul(std::string{info_field(info, "rdb_changes_since_last_save").value()});
     }
 
     /// A connection for raw commands over the Unix socket, already authenticated.
