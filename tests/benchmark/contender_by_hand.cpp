@@ -8,7 +8,7 @@
 // the time a lock could save without the claim.
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/random_bytes.hpp>
-#include <kunci/engine/protocol/queue/channel.hpp>
+#include <kunci/engine/protocol/acquire/queue/channel.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 

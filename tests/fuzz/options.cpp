@@ -6,7 +6,7 @@
 #include <kunci/client_options.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/printable.hpp>
-#include <kunci/engine/protocol/client_state.hpp>
+#include <kunci/engine/protocol/client/client_state.hpp>
 #include <kunci/engine/redis/net/target.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>

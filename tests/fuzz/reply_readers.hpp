@@ -4,11 +4,11 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/connection/server_info.hpp>
+#include <kunci/engine/protocol/acquire/queue/channel.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/server_facts.hpp>
 #include <kunci/engine/protocol/node/translation.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/engine/protocol/queue/channel.hpp>
 #include <kunci/engine/redis/cluster/redirect.hpp>
 #include <kunci/engine/redis/cluster/slot_table.hpp>
 #include <kunci/engine/redis/cluster/table_answer.hpp>

@@ -51,7 +51,7 @@ change(engine/protocol/tenure.hpp "return is_held() ? certain_until() : (TimePoi
 
 mutant(set_after_an_unknown_outcome "the next try asks whether the key is ours" ORACLE patience WITHIN 600
     WORLD --lone-caller)
-change(${node}/acquire_verbs.hpp "if (key.may_exist()) return Verb::claim;"
+change(engine/protocol/acquire/acquire_verbs.hpp "if (key.may_exist()) return Verb::claim;"
     "if (key.may_exist() && MUTANT) return Verb::set; ORIGINAL")
 
 mutant(timeout_taken_for_a_refusal "a command without a reply may have run" ORACLE orphan WITHIN 100
@@ -59,16 +59,16 @@ mutant(timeout_taken_for_a_refusal "a command without a reply may have run" ORAC
 change(${node}/verdict.hpp "fault.delivery == Fault::Delivery::not_sent" "MUTANT || ORIGINAL")
 
 mutant(wait_that_ends_at_a_fault "a wait outlasts passing faults" ORACLE patience WITHIN 100 WORLD --lone-caller)
-change(engine/protocol/wait/wait_report.hpp "verdict_.permanent" "(MUTANT || ORIGINAL)")
+change(engine/protocol/acquire/wait/wait_report.hpp "verdict_.permanent" "(MUTANT || ORIGINAL)")
 
 mutant(try_that_outlasts_the_wait "a call ends with its wait_timeout" ORACLE deadline WITHIN 600 WORLD --lone-caller)
 change(${node}/lease_terms.hpp "(std::min)(by_timeout, by_wait)" "MUTANT ? by_timeout : ORIGINAL")
 
 mutant(release_sent_only_once "the background repeats a release" ORACLE orphan WITHIN 1000 WORLD --lone-caller)
-change(${node}/release_plan.hpp "persistent_ && wants_another(node)" "!MUTANT && ORIGINAL")
+change(engine/protocol/release/release_plan.hpp "persistent_ && wants_another(node)" "!MUTANT && ORIGINAL")
 
 mutant(no_echo "a release is repeated while a SET may arrive" ORACLE ghost WITHIN 300 WORLD --servers 3 --storm)
-change(${node}/release_plan.hpp "!node.exchange.is_definite() || node.key.acquire_pending()" "ORIGINAL && !MUTANT")
+change(engine/protocol/release/release_plan.hpp "!node.exchange.is_definite() || node.key.acquire_pending()" "ORIGINAL && !MUTANT")
 
 mutant(no_bound_on_operations "few operations are in flight" ORACLE burst WITHIN 1 DRIVER event-loop WORLD --burst)
-change(engine/protocol/admission.hpp "awaiting < least" "ORIGINAL || MUTANT")
+change(engine/protocol/client/admission.hpp "awaiting < least" "ORIGINAL || MUTANT")

@@ -51,7 +51,7 @@ change(${caller} "(std::min)(policy_.ends_at()," "MUTANT ? now + terms().operati
 
 mutant(release_only_where_granted "silent servers get the release, too" ORACLE orphan patience WITHIN 100
     WORLD --servers 3 --lone-caller)
-change(${node}/release_plan.hpp "if (!node.key.touched()) give_up(node);"
+change(engine/protocol/release/release_plan.hpp "if (!node.key.touched()) give_up(node);"
     "ORIGINAL if (MUTANT && node.key.is(KeyRecord::KeyState::unknown)) give_up(node);")
 
 mutant(no_healing "a server that lost the key gets it again" ORACLE containment upkeep WITHIN 30

@@ -49,10 +49,10 @@ change(${node}/lease_terms.hpp "(std::min)(background_timeout(operation_timeout)
     "MUTANT ? operation_timeout : ORIGINAL")
 
 mutant(refresh_that_is_not_retried "a failed refresh is repeated" ORACLE upkeep WITHIN 10 WORLD --upkeep)
-change(${node}/refresh_plan.hpp "const bool soon =" "if (MUTANT) return std::nullopt; ORIGINAL")
+change(engine/protocol/refresh/refresh_plan.hpp "const bool soon =" "if (MUTANT) return std::nullopt; ORIGINAL")
 
 mutant(max_hold_ignored "max_hold ends the refreshes" ORACLE max_hold WITHIN 10 WORLD --upkeep)
-change(${node}/refresh_plan.hpp "terms.max_hold ?" "!MUTANT && ORIGINAL")
+change(engine/protocol/refresh/refresh_plan.hpp "terms.max_hold ?" "!MUTANT && ORIGINAL")
 
 mutant(no_bound_on_refreshes "few refreshes are in flight" ORACLE burst WITHIN 1 WORLD --burst)
-change(engine/protocol/refresh_queue.hpp "== max_in_flight" "ORIGINAL && !MUTANT")
+change(engine/protocol/refresh/refresh_queue.hpp "== max_in_flight" "ORIGINAL && !MUTANT")

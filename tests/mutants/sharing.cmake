@@ -74,7 +74,7 @@ mutant(used_gap_forgotten "and then has shown itself" ORACLE served WITHIN 100 W
 change(${group_twin} "if (gap == \"used\" || is_old_plan)" "if (!MUTANT) ORIGINAL")
 
 mutant(try_without_writer_intent "a repeated try shows itself" ORACLE served WITHIN 100 WORLD --sharers)
-change(${node}/acquire_verbs.hpp "shows_intent_ = true;" "if (!MUTANT) ORIGINAL")
+change(engine/protocol/acquire/acquire_verbs.hpp "shows_intent_ = true;" "if (!MUTANT) ORIGINAL")
 
 mutant(lock_delay_ignored "the key outlives the lease by lock_delay" ORACLE containment WITHIN 10 WORLD --lock-delay)
 change(${node}/lease_terms.hpp "return ttl + lock_delay;" "if (MUTANT) return ttl; ORIGINAL")

@@ -1,9 +1,9 @@
 # Mutants of the queue of waiters. mutants.cmake says how they are written.
 
 set(unfair_or_slow ORACLE order hand_off)  # a lock that nobody takes in time goes to a newcomer
-set(entry engine/protocol/queue/queue_entry.hpp)
-set(pace engine/protocol/queue/queue_pace.hpp)
-set(plan engine/protocol/wait/poll_plan.hpp)
+set(entry engine/protocol/acquire/queue/queue_entry.hpp)
+set(pace engine/protocol/acquire/queue/queue_pace.hpp)
+set(plan engine/protocol/acquire/wait/poll_plan.hpp)
 set(queue_twin testing/queue_twin.hpp)
 set(reservation "call(\"set\", {lua_.key(1), first.name, \"px\", lua_argument(first.ttl)});")
 
@@ -40,7 +40,7 @@ change(${caller} "lease_.begin(limit_.deadline, limit_.is_last);" "ORIGINAL
 
 # All waits of a client have one name. A claim then has to accept the reservation for that name.
 mutant(entry_named_by_the_client "each wait has an entry of its own" ${unfair_or_slow} WITHIN 100 WORLD --turns)
-change(engine/protocol/queue/channel.hpp "WaiterName name{id_.view()};" "if (MUTANT) token = \"\"; ORIGINAL")
+change(engine/protocol/acquire/queue/channel.hpp "WaiterName name{id_.view()};" "if (MUTANT) token = \"\"; ORIGINAL")
 change(testing/script_world.hpp "kunci::detail::without_label(*lua.argument(1))" "MUTANT ? \"\" : ORIGINAL")
 
 mutant(waiter_that_does_not_leave "a waiter that gives up leaves the queue" ${unfair_or_slow} WITHIN 100 WORLD --turns)
@@ -70,7 +70,7 @@ mutant(no_poll_on_a_new_subscription "a new subscription polls at once" ${unfair
 change(${line} "!entry_.has_other_session()" "(MUTANT && entry_.exists()) || ORIGINAL")
 
 mutant(queue_on_any_server "all clients queue on the same server" ${unfair_or_slow} WITHIN 30 WORLD --servers 3 --turns)
-change(engine/protocol/queue/subscription_plan.hpp "jitter_{seed} {}"
+change(engine/protocol/acquire/queue/subscription_plan.hpp "jitter_{seed} {}"
     "jitter_{seed} { if (MUTANT) std::swap(nodes_.front(), nodes_[seed % nodes_.size()]); }")
 
 mutant(queue_without_gaps "a client that does not queue gets a turn" ORACLE served WITHIN 20 WORLD --unequal)
@@ -112,7 +112,7 @@ change(engine/tasks/lines.hpp "lines_.gap_clocks_.keep(name_.first, *due_at);" "
 
 mutant(youngest_caller_first "threads are served in order" ORACLE order WITHIN 1
     WORLD --scenarios --seed 2)
-change(engine/protocol/wait/caller_order.hpp "if (ready_.empty()) return nullptr;"
+change(engine/protocol/acquire/wait/caller_order.hpp "if (ready_.empty()) return nullptr;"
     "ORIGINAL if (MUTANT) return ready_.rbegin()->second;")
 
 mutant(observer_in_the_way "a slow observer holds up no other caller" ORACLE idle WITHIN 1 DRIVER blocking

@@ -1,6 +1,6 @@
 # Mutants of what a client does about servers that lose all their keys. mutants.cmake says how they are written.
 
-set(heartbeat_plan engine/protocol/heartbeat_plan.hpp)
+set(heartbeat_plan engine/protocol/refresh/heartbeat_plan.hpp)
 set(unnoticed ORACLE wipe_notice WORLD --guards)
 set(lost ORACLE wipe_survival WORLD --guards --servers 3)
 
@@ -15,7 +15,7 @@ change(${heartbeat_plan} "key.confirmed_at < other.confirmed_at"
     "MUTANT ? key.confirmed_at > other.confirmed_at : ORIGINAL")
 
 mutant(no_early_claim "a guard soon claims the skipped servers" ${lost} WITHIN 300)
-change(${node}/refresh_plan.hpp "if (was_skipped(node))" "if (!MUTANT) ORIGINAL")
+change(engine/protocol/refresh/refresh_plan.hpp "if (was_skipped(node))" "if (!MUTANT) ORIGINAL")
 
 mutant(late_restore "a missing key is restored at once" ${lost} WITHIN 300)
-change(${node}/refresh_plan.hpp "plan_early_claim(node, terms, now);" "if (!MUTANT) ORIGINAL")
+change(engine/protocol/refresh/refresh_plan.hpp "plan_early_claim(node, terms, now);" "if (!MUTANT) ORIGINAL")

@@ -104,7 +104,7 @@ kunci_add_compile_check(old_boost_is_refused
     COMMAND bash "${compilers}/old_boost_test.sh" "${CMAKE_CXX_COMPILER}" "${PROJECT_SOURCE_DIR}/include")
 # With this option, g++ refuses some constant expressions.
 kunci_add_compile_check(ubsan_is_accepted COMMAND ${compile} -fsanitize=undefined -fsyntax-only
-    -include kunci/testing.hpp -include kunci/engine/protocol/wait/line.hpp -x c++ /dev/null)
+    -include kunci/testing.hpp -include kunci/engine/protocol/acquire/wait/line.hpp -x c++ /dev/null)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     if(TARGET kunci::hiredis)
         kunci_add_test_program(kunci_destructors compilers/destructors.cpp)

@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/engine/protocol/wait/caller.hpp>
-#include <kunci/engine/protocol/wait/line.hpp>
+#include <kunci/engine/protocol/acquire/wait/caller.hpp>
+#include <kunci/engine/protocol/acquire/wait/line.hpp>
 
 #include <chrono>
 #include <cstdint>

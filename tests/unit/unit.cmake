@@ -1,4 +1,4 @@
-# The unit tests: a program for each folder, such as kunci_unit_protocol_wait_tests for protocol/wait/. So a change to
+# The unit tests: a program for each folder, such as kunci_unit_protocol_acquire_wait_tests for protocol/acquire/wait/. So a change to
 # one class is tested without building the rest. The target kunci_unit_tests builds them all.
 
 # Only these make clients. The others do not wait for the engine, which takes longest to compile.
@@ -25,6 +25,3 @@ foreach(folder IN LISTS folders)
         add_dependencies(kunci_unit_tests ${target})
     endif()
 endforeach()
-
-# The folder that is edited most, and the largest: several units compile in parallel.
-set_target_properties(kunci_unit_protocol_tests PROPERTIES UNITY_BUILD_BATCH_SIZE 9)

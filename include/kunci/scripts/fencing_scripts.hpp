@@ -94,7 +94,7 @@ return number
 )lua");
 
 /// The half of `fenced_claim` that advances the counter. It does not look at the lock. A cluster runs no script
-/// with two keys while their slot is being moved; engine/protocol/node/fencing_steps.hpp then uses this one.
+/// with two keys while their slot is being moved; engine/protocol/acquire/fencing_steps.hpp then uses this one.
 inline constexpr Script next_number{next_number_text, "b0e680c1dad5ab412f598c3995666da418924ff8", 1};
 
 inline constexpr auto fenced_get_text = joined(store_keys, R"lua(-- ARGV: the fencing token

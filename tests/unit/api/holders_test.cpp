@@ -1,5 +1,5 @@
 // `holders()`: the decisions of its state machine, and its answers on the server in memory.
-#include <kunci/engine/protocol/holders_query.hpp>
+#include <kunci/engine/protocol/queries/holders_query.hpp>
 #include <kunci/kunci.hpp>
 #include <kunci/testing.hpp>
 

@@ -1,5 +1,5 @@
 // The engine of the asynchronous locks, in orders of events that the test chooses.
-#include <kunci/engine/protocol/admission.hpp>
+#include <kunci/engine/protocol/client/admission.hpp>
 
 #include "support/loop_bench.hpp"
 

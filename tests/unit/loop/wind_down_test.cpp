@@ -1,7 +1,7 @@
 // How the engine of the asynchronous locks ends: by a shutdown, with its event loop, or with its client.
-#include <kunci/engine/protocol/last_wait.hpp>
-#include <kunci/engine/protocol/release_queue.hpp>
-#include <kunci/engine/protocol/send_window.hpp>
+#include <kunci/engine/protocol/client/send_window.hpp>
+#include <kunci/engine/protocol/release/last_wait.hpp>
+#include <kunci/engine/protocol/release/release_queue.hpp>
 
 #include "support/loop_bench.hpp"
 

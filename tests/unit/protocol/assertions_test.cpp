@@ -1,6 +1,6 @@
 // A deliberate misuse must stop the program, and the message must name the file and the condition.
 #include <kunci/engine/protocol/lease.hpp>
-#include <kunci/engine/protocol/release_queue.hpp>
+#include <kunci/engine/protocol/release/release_queue.hpp>
 #include <kunci/engine/protocol/tenure.hpp>
 
 #include "support/lease_script.hpp"

@@ -1,6 +1,6 @@
 // The same machine on several nodes: what an independent quorum rests on.
 #include <kunci/engine/protocol/lease.hpp>
-#include <kunci/engine/protocol/ttl_query.hpp>
+#include <kunci/engine/protocol/queries/ttl_query.hpp>
 
 #include "support/lease_script.hpp"
 

@@ -1,5 +1,5 @@
 // What differs for a lease with several holders: its commands, their fall-backs, and the veto in a Redlock.
-#include <kunci/engine/protocol/client_state.hpp>
+#include <kunci/engine/protocol/client/client_state.hpp>
 
 #include "support/scripted_waiter.hpp"
 

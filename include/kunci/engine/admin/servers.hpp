@@ -12,7 +12,7 @@
 #include <kunci/detail/assert.hpp>
 #include <kunci/engine/admin/server_calls.hpp>
 #include <kunci/engine/admin/silences.hpp>
-#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/script_errors.hpp>
 #include <kunci/error.hpp>

@@ -5,9 +5,9 @@
 #include <kunci/engine/loop/earlier_releases.hpp>
 #include <kunci/engine/loop/keeper.hpp>
 #include <kunci/engine/loop/operation.hpp>
-#include <kunci/engine/protocol/admission.hpp>
-#include <kunci/engine/protocol/events.hpp>
-#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/client/admission.hpp>
+#include <kunci/engine/protocol/client/events.hpp>
+#include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/tasks/acquire.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>

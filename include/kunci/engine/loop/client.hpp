@@ -9,8 +9,8 @@
 #include <kunci/engine/loop/pump.hpp>
 #include <kunci/engine/loop/runner.hpp>
 #include <kunci/engine/loop/subscriber.hpp>
-#include <kunci/engine/protocol/events.hpp>
-#include <kunci/engine/protocol/stall.hpp>
+#include <kunci/engine/protocol/client/events.hpp>
+#include <kunci/engine/protocol/client/stall.hpp>
 #include <kunci/engine/tasks/background_releaser.hpp>
 #include <kunci/engine/tasks/client.hpp>
 #include <kunci/engine/tasks/loss_timer.hpp>

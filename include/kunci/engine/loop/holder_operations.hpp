@@ -4,8 +4,8 @@
 #include <kunci/engine/loop/client.hpp>
 #include <kunci/engine/loop/keeper.hpp>
 #include <kunci/engine/loop/operation.hpp>
-#include <kunci/engine/protocol/admission.hpp>
-#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/client/admission.hpp>
+#include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/tasks/release.hpp>
 #include <kunci/engine/tasks/token_refresh.hpp>

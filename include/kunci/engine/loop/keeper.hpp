@@ -6,8 +6,8 @@
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/loop/client.hpp>
 #include <kunci/engine/loop/runner.hpp>
-#include <kunci/engine/protocol/events.hpp>
-#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/client/events.hpp>
+#include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/tasks/tenure_keeper.hpp>
 #include <kunci/error.hpp>

@@ -2,7 +2,7 @@
 
 #include <kunci/detail/assert.hpp>
 #include <kunci/engine/loop/runner.hpp>
-#include <kunci/engine/protocol/admission.hpp>
+#include <kunci/engine/protocol/client/admission.hpp>
 #include <kunci/time.hpp>
 
 #include <array>

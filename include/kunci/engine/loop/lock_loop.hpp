@@ -14,7 +14,7 @@
 #include <kunci/engine/loop/query_operation.hpp>
 #include <kunci/engine/loop/several_operations.hpp>
 #include <kunci/engine/loop/wind_down.hpp>
-#include <kunci/engine/protocol/client_state.hpp>
+#include <kunci/engine/protocol/client/client_state.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
 

@@ -6,8 +6,8 @@
 #include <kunci/engine/loop/earlier_releases.hpp>
 #include <kunci/engine/loop/pump.hpp>
 #include <kunci/engine/loop/runner.hpp>
-#include <kunci/engine/protocol/admission.hpp>
-#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/client/admission.hpp>
+#include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 

@@ -7,7 +7,7 @@
 #include <kunci/engine/interface/transport.hpp>
 #include <kunci/engine/loop/lanes.hpp>
 #include <kunci/engine/loop/runner.hpp>
-#include <kunci/engine/protocol/admission.hpp>
+#include <kunci/engine/protocol/client/admission.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/time.hpp>

@@ -2,7 +2,7 @@
 
 #include <kunci/engine/loop/client.hpp>
 #include <kunci/engine/loop/operation.hpp>
-#include <kunci/engine/protocol/admission.hpp>
+#include <kunci/engine/protocol/client/admission.hpp>
 #include <kunci/engine/tasks/holders_read.hpp>
 #include <kunci/lock_holders.hpp>
 #include <kunci/lock_key.hpp>

@@ -2,7 +2,7 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/detail/assert.hpp>
-#include <kunci/engine/protocol/timers.hpp>
+#include <kunci/engine/protocol/client/timers.hpp>
 #include <kunci/time.hpp>
 
 #include <memory>

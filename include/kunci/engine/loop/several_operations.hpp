@@ -7,7 +7,7 @@
 #include <kunci/engine/loop/keepers.hpp>
 #include <kunci/engine/loop/operation.hpp>
 #include <kunci/engine/loop/runner.hpp>
-#include <kunci/engine/protocol/admission.hpp>
+#include <kunci/engine/protocol/client/admission.hpp>
 #include <kunci/engine/tasks/try_batch.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/lock_options.hpp>

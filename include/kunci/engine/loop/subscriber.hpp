@@ -4,7 +4,7 @@
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/loop/pump.hpp>
 #include <kunci/engine/loop/runner.hpp>
-#include <kunci/engine/protocol/queue/channel.hpp>
+#include <kunci/engine/protocol/acquire/queue/channel.hpp>
 #include <kunci/engine/tasks/client.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/engine/tasks/subscriber.hpp>

@@ -4,7 +4,7 @@
 #include <kunci/engine/loop/client.hpp>
 #include <kunci/engine/loop/keeper.hpp>
 #include <kunci/engine/loop/operation.hpp>
-#include <kunci/engine/protocol/last_wait.hpp>
+#include <kunci/engine/protocol/release/last_wait.hpp>
 #include <kunci/engine/tasks/background_releaser.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>

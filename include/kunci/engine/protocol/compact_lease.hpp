@@ -2,7 +2,7 @@
 
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
-#include <kunci/engine/protocol/node/refresh_plan.hpp>
+#include <kunci/engine/protocol/refresh/refresh_plan.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/time.hpp>
 

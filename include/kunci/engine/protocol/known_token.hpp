@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/tenure.hpp>
 #include <kunci/errc.hpp>

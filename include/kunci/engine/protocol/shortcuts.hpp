@@ -7,9 +7,9 @@
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
-#include <kunci/engine/protocol/node/refresh_plan.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/refresh/refresh_plan.hpp>
 #include <kunci/impl/traces.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>

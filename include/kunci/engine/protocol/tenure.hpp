@@ -5,9 +5,9 @@
 #include <kunci/detail/immortal.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/lease.hpp>
-#include <kunci/engine/protocol/node/refresh_plan.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/refresh/refresh_plan.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
 #include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>

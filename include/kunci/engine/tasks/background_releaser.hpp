@@ -7,8 +7,8 @@
 #include <kunci/detail/is_locked.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
-#include <kunci/engine/protocol/owed_releases.hpp>
-#include <kunci/engine/protocol/release_queue.hpp>
+#include <kunci/engine/protocol/release/owed_releases.hpp>
+#include <kunci/engine/protocol/release/release_queue.hpp>
 #include <kunci/engine/tasks/lines.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/impl/traces.hpp>

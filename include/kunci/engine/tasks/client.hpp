@@ -3,8 +3,8 @@
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/engine/interface/transport.hpp>
-#include <kunci/engine/protocol/client_state.hpp>
-#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/client/client_state.hpp>
+#include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/tasks/background_releaser.hpp>
 #include <kunci/engine/tasks/lines.hpp>

@@ -2,8 +2,8 @@
 
 #include <kunci/detail/algo.hpp>
 #include <kunci/engine/interface/transport.hpp>
-#include <kunci/engine/protocol/heartbeat_plan.hpp>
-#include <kunci/engine/protocol/timers.hpp>
+#include <kunci/engine/protocol/client/timers.hpp>
+#include <kunci/engine/protocol/refresh/heartbeat_plan.hpp>
 #include <kunci/engine/tasks/timer_queue.hpp>
 #include <kunci/engine/tasks/transport/server_numbers.hpp>
 #include <kunci/engine/tasks/watched.hpp>

@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/engine/protocol/failure.hpp>
-#include <kunci/engine/protocol/holders_query.hpp>
+#include <kunci/engine/protocol/client/failure.hpp>
+#include <kunci/engine/protocol/queries/holders_query.hpp>
 #include <kunci/engine/tasks/client.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/lock_holders.hpp>

@@ -3,15 +3,15 @@
 #include <kunci/clock.hpp>
 #include <kunci/detail/per_process.hpp>
 #include <kunci/detail/random_bytes.hpp>
+#include <kunci/engine/protocol/acquire/queue/channel.hpp>
+#include <kunci/engine/protocol/acquire/queue/queue_news.hpp>
+#include <kunci/engine/protocol/acquire/queue/recent_queues.hpp>
+#include <kunci/engine/protocol/acquire/queue/repeated_tries.hpp>
+#include <kunci/engine/protocol/acquire/wait/caller.hpp>
+#include <kunci/engine/protocol/acquire/wait/gap_clocks.hpp>
+#include <kunci/engine/protocol/acquire/wait/line.hpp>
+#include <kunci/engine/protocol/acquire/wait/line_member.hpp>
 #include <kunci/engine/protocol/lease.hpp>
-#include <kunci/engine/protocol/queue/channel.hpp>
-#include <kunci/engine/protocol/queue/queue_news.hpp>
-#include <kunci/engine/protocol/queue/recent_queues.hpp>
-#include <kunci/engine/protocol/queue/repeated_tries.hpp>
-#include <kunci/engine/protocol/wait/caller.hpp>
-#include <kunci/engine/protocol/wait/gap_clocks.hpp>
-#include <kunci/engine/protocol/wait/line.hpp>
-#include <kunci/engine/protocol/wait/line_member.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>

@@ -3,8 +3,8 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
-#include <kunci/engine/protocol/refresh_queue.hpp>
-#include <kunci/engine/protocol/server_settings.hpp>
+#include <kunci/engine/protocol/queries/server_settings.hpp>
+#include <kunci/engine/protocol/refresh/refresh_queue.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/engine/tasks/timer_queue.hpp>
 #include <kunci/engine/tasks/transport/settings_check.hpp>

@@ -1,8 +1,8 @@
 #pragma once
 
 #include <kunci/detail/assert.hpp>
-#include <kunci/engine/protocol/events.hpp>
-#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/client/events.hpp>
+#include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>

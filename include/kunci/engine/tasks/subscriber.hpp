@@ -4,9 +4,9 @@
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/random_bytes.hpp>
-#include <kunci/engine/protocol/queue/channel.hpp>
-#include <kunci/engine/protocol/queue/queue_news.hpp>
-#include <kunci/engine/protocol/queue/subscription_plan.hpp>
+#include <kunci/engine/protocol/acquire/queue/channel.hpp>
+#include <kunci/engine/protocol/acquire/queue/queue_news.hpp>
+#include <kunci/engine/protocol/acquire/queue/subscription_plan.hpp>
 #include <kunci/engine/tasks/client.hpp>
 #include <kunci/time.hpp>
 

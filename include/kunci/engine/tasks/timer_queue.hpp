@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/detail/this_thread.hpp>
-#include <kunci/engine/protocol/timers.hpp>
+#include <kunci/engine/protocol/client/timers.hpp>
 #include <kunci/engine/tasks/condition.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/time.hpp>

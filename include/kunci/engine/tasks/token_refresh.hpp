@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/detail/assert.hpp>
-#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/tasks/client.hpp>

@@ -2,7 +2,7 @@
 
 #include <kunci/detail/assert.hpp>
 #include <kunci/engine/interface/several_keys.hpp>
-#include <kunci/engine/protocol/events.hpp>
+#include <kunci/engine/protocol/client/events.hpp>
 #include <kunci/engine/tasks/acquire.hpp>
 #include <kunci/engine/tasks/client.hpp>
 #include <kunci/engine/tasks/pump.hpp>

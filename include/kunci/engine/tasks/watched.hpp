@@ -1,8 +1,8 @@
 #pragma once
 
-#include <kunci/engine/protocol/heartbeat_plan.hpp>
+#include <kunci/engine/protocol/client/timers.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
-#include <kunci/engine/protocol/timers.hpp>
+#include <kunci/engine/protocol/refresh/heartbeat_plan.hpp>
 #include <kunci/time.hpp>
 
 #include <optional>

@@ -4,7 +4,7 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/interface/store.hpp>
-#include <kunci/engine/protocol/fenced_call.hpp>
+#include <kunci/engine/protocol/queries/fenced_call.hpp>
 #include <kunci/engine/tasks/transport/addresses.hpp>
 #include <kunci/engine/threads/execute.hpp>
 #include <kunci/fencing_token.hpp>

@@ -9,11 +9,11 @@
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/engine/interface/several_keys.hpp>
-#include <kunci/engine/protocol/ending.hpp>
-#include <kunci/engine/protocol/events.hpp>
-#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/client/events.hpp>
+#include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/release/ending.hpp>
 #include <kunci/engine/tasks/release.hpp>
 #include <kunci/engine/tasks/tenure_keeper.hpp>
 #include <kunci/engine/tasks/together.hpp>
@@ -233,7 +233,7 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
         client_ = nullptr;
     }
 
-    // ---- ending the tenure; protocol/ending.hpp has the order of the steps -----------------------------
+    // ---- ending the tenure; protocol/release/ending.hpp has the order of the steps -----------------------------
 
     [[nodiscard]] Result release_within(Duration time) {
         auto result = release_silently(time);

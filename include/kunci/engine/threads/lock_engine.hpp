@@ -4,8 +4,8 @@
 #include <kunci/clock.hpp>
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/engine/interface/transport.hpp>
-#include <kunci/engine/protocol/events.hpp>
-#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/client/events.hpp>
+#include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/tasks/acquire.hpp>
 #include <kunci/engine/tasks/holders_read.hpp>

@@ -2,7 +2,7 @@
 
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/stop_at_fork.hpp>
-#include <kunci/engine/protocol/events.hpp>
+#include <kunci/engine/protocol/client/events.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
 #include <kunci/engine/threads/callback_executor.hpp>
 #include <kunci/engine/threads/client.hpp>

@@ -5,8 +5,8 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
 #include <kunci/engine/interface/transport.hpp>
+#include <kunci/engine/protocol/client/timers.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
-#include <kunci/engine/protocol/timers.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/engine/threads/execute.hpp>
 #include <kunci/time.hpp>

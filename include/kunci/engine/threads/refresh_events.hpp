@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/engine/protocol/events.hpp>
-#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/client/events.hpp>
+#include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/tasks/client.hpp>
 #include <kunci/engine/threads/callback_executor.hpp>

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/engine/protocol/refresh_queue.hpp>
+#include <kunci/engine/protocol/refresh/refresh_queue.hpp>
 #include <kunci/engine/tasks/condition.hpp>
 #include <kunci/engine/tasks/refresher.hpp>
 #include <kunci/engine/threads/task_thread.hpp>

@@ -4,7 +4,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/interface/transport.hpp>
-#include <kunci/engine/protocol/queue/channel.hpp>
+#include <kunci/engine/protocol/acquire/queue/channel.hpp>
 #include <kunci/engine/tasks/client.hpp>
 #include <kunci/engine/tasks/subscriber.hpp>
 #include <kunci/engine/threads/background_thread.hpp>

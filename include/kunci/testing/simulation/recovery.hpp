@@ -1,8 +1,8 @@
 #pragma once
 
-#include <kunci/engine/protocol/heartbeat_plan.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
-#include <kunci/engine/protocol/node/refresh_plan.hpp>
+#include <kunci/engine/protocol/refresh/heartbeat_plan.hpp>
+#include <kunci/engine/protocol/refresh/refresh_plan.hpp>
 #include <kunci/testing/simulation/network.hpp>
 #include <kunci/testing/simulation/world.hpp>
 #include <kunci/time.hpp>

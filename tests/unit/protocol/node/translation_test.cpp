@@ -1,5 +1,5 @@
 // Which commands stand in for the lock scripts, and what their replies mean.
-#include <kunci/engine/protocol/client_state.hpp>
+#include <kunci/engine/protocol/client/client_state.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/translation.hpp>
 

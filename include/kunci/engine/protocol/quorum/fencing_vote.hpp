@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/detail/algo.hpp>
-#include <kunci/engine/protocol/node/fencing_claim.hpp>
+#include <kunci/engine/protocol/acquire/fencing_claim.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>

@@ -1,18 +1,18 @@
 #pragma once
 
 #include <kunci/detail/algo.hpp>
+#include <kunci/engine/protocol/acquire/fencing_claim.hpp>
 #include <kunci/engine/protocol/node/exchange.hpp>
-#include <kunci/engine/protocol/node/fencing_claim.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
-#include <kunci/engine/protocol/node/refresh_plan.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/engine/protocol/node/vote.hpp>
 #include <kunci/engine/protocol/quorum/fencing_vote.hpp>
 #include <kunci/engine/protocol/quorum/stragglers.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
+#include <kunci/engine/protocol/refresh/refresh_plan.hpp>
+#include <kunci/engine/protocol/vote.hpp>
 #include <kunci/impl/traces.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/time.hpp>

@@ -1,9 +1,9 @@
 #pragma once
 
+#include <kunci/engine/protocol/acquire/wait/times.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/queue_reply.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/engine/protocol/wait/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/engine/interface/transport.hpp>
-#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
 
 #include <cstddef>

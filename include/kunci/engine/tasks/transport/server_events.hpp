@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
-#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/quorum/node_health.hpp>

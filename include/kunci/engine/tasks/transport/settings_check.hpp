@@ -4,7 +4,7 @@
 #include <kunci/engine/interface/transport.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/engine/protocol/server_settings.hpp>
+#include <kunci/engine/protocol/queries/server_settings.hpp>
 #include <kunci/engine/tasks/notify.hpp>
 #include <kunci/engine/tasks/transport/server_numbers.hpp>
 #include <kunci/observer.hpp>

@@ -1,0 +1,341 @@
+#pragma once
+
+#include <kunci/connection/outcome.hpp>
+#include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
+#include <kunci/engine/protocol/client/send_window.hpp>
+#include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/quorum/silent_nodes.hpp>
+#include <kunci/engine/protocol/release/echo_pace.hpp>
+#include <kunci/impl/traces.hpp>
+#include <kunci/lock_key.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <iterator>
+#include <list>
+#include <map>
+#include <optional>
+#include <utility>
+
+namespace kunci::protocol {
+
+/// Sends the releases of `OwedReleases`. It drives all leases as one state machine, so that a node that does
+/// not reply delays no other node. It is driven like a `Lease`, and uses no clock, thread or socket. Not
+/// thread-safe.
+///
+/// It goes through the leases in passes. A `SendWindow` limits the requests to a single server. With several
+/// servers, `SilentNodes` pauses each one that does not reply.
+class ReleaseQueue {
+  public:
+    /// The most requests sent in one batch, so that a new lease need not wait behind all the others.
+    static constexpr std::size_t max_batch = 512;
+    /// Above this many leases, those that remain only on silent nodes are dropped. They lock no client out,
+    /// and a node can hang for a long time.
+    static constexpr std::size_t most_for_silent_nodes = 1000;
+    /// The least time of the last round. It gets no more after a reply if no lease can lock other clients out.
+    static constexpr Duration shortest_last_round = std::chrono::milliseconds{50};
+
+    ReleaseQueue(std::size_t nodes, Duration operation_timeout)
+        : is_one_server_{nodes == 1},
+          operation_timeout_{operation_timeout},
+          silent_{(std::min)(short_time(), max_pause_of_silent_node)} {
+        KUNCI_ASSERT(operation_timeout == background_timeout(operation_timeout));
+    }
+    ReleaseQueue(const ReleaseQueue&) = delete;
+    ReleaseQueue& operator=(const ReleaseQueue&) = delete;
+
+    /// Takes in the leases of `OwedReleases::take_new`, and allows another `max_batch` requests. Returns
+    /// false if there is no work left.
+    [[nodiscard]] bool begin_batch(std::list<Lease> added, TimePoint now) noexcept {
+        KUNCI_ASSERT(algo::all_of(added, is_releasing));
+        if (added.empty() && (leases_.empty() || last_round_ == Round::done)) return false;
+        if (is_stopping() && last_round_ == Round::not_yet) begin_last_round(now);
+        // With several servers new leases go first, because the requests of the older ones were all sent at once.
+        insert(added, is_one_server_ ? leases_.end() : next_);
+        batch_size_ = 0;
+        KUNCI_ASSERT(check_invariants());
+        return true;
+    }
+
+    /// Gives every lease one more try, from the next batch on. All tries end one operation timeout after
+    /// `at`. They end by `latest` if that is sooner, but see `shortest_last_round`.
+    void stop(TimePoint at, Deadline latest = (Deadline::max)()) {
+        heard_at_ = (std::max)(heard_at_, at);
+        stop_by_ = (std::min)(saturating_add(at, operation_timeout_),
+                              (std::max)(latest, saturating_add(at, shortest_last_round)));
+        KUNCI_ASSERT(check_invariants());
+    }
+
+    /// Drops all leases, and takes new ones as if it had never stopped.
+    void start_anew() noexcept {
+        clear();
+        stop_by_ = (TimePoint::max)();
+        last_round_ = Round::not_yet;
+        KUNCI_ASSERT(check_invariants());
+    }
+
+    /// Stops sparing the servers and the callers. For a client that is ending.
+    void hurry() { is_hurried_ = true; }
+    /// When a reply has last freed a lock, or has shown that it is free.
+    [[nodiscard]] TimePoint freed_at() const { return freed_at_; }
+
+    /// Makes all unanswered releases due. Their locks would otherwise stay taken on the new master for the rest
+    /// of a pause.
+    void note_failover(TimePoint now) {
+        for (Lease& lease : leases_) lease.retry_release(now);
+        KUNCI_ASSERT(check_invariants());
+    }
+
+    /// Sends the unanswered releases of some keys next. `nodes` have just replied to the callers that want them.
+    void put_first(const auto& is_wanted, kunci::detail::NodeSet nodes, TimePoint now) {
+        std::list<Lease> wanted;
+        for (auto behind = leases_.begin(); behind != leases_.end();) {
+            const auto each = behind++;
+            if (!each->unreleased_nodes().meets(nodes) || !is_wanted(each->key().view())) continue;
+            each->retry_release(now);
+            if (next_ == each) next_ = behind;
+            wanted.splice(wanted.end(), leases_, each);
+        }
+        insert(wanted, next_);
+        for (NodeIndex node = 0; node < kunci::detail::NodeSet::capacity; ++node) {
+            if (nodes.has(node)) silent_.note_answer(node, now);
+        }
+        KUNCI_ASSERT(check_invariants());
+    }
+
+    /// Call when there is nothing to send and no request in flight. Returns when to begin the next batch;
+    /// empty: at once.
+    [[nodiscard]] std::optional<TimePoint> rest(TimePoint now) {
+        if (is_stopping()) last_round_ = Round::done;
+        KUNCI_ASSERT(check_invariants());
+        if (is_stopping() || leases_.empty()) return std::nullopt;
+        return wake_at(now);
+    }
+
+    /// Returns the leases that have left the queue since the last call.
+    [[nodiscard]] std::list<Lease> take_finished() noexcept { return std::exchange(finished_, {}); }
+
+    /// Whether the work is worth keeping a process alive. Echoes are not, nor are keys that lock nobody out.
+    [[nodiscard]] bool is_urgent() const { return is_stopping() || algo::any_of(leases_, blocks_others); }
+
+    /// Drops all leases, so that their keys expire.
+    void clear() noexcept {
+        in_flight_.clear();
+        leases_.clear();
+        next_ = leases_.begin();
+        KUNCI_ASSERT(check_invariants());
+    }
+
+    // ---- requests and outcomes -------------------------------------------------------------------------
+
+    [[nodiscard]] std::optional<Request> next_request(TimePoint now) {
+        if (next_ == leases_.begin()) echoes_are_due_ = is_stopping() || now >= echoes_.pauses_until();
+        if (now >= ends_at()) next_ = leases_.end();
+        const kunci::detail::NodeSet busy = paused(now);
+        for (; next_ != leases_.end(); ++next_) {
+            if (batch_size_ == max_batch || is_window_full()) return std::nullopt;
+            const bool is_echo = next_->only_echoes();
+            if (is_echo && !echoes_are_due_) continue;
+            auto request = next_->next_request(now, busy, last_id_ + 1);
+            if (!request) continue;
+            in_flight_.emplace(++last_id_, Release{&*next_, now, is_echo});
+            silent_.note_request(request->node, now);
+            ++batch_size_;
+            KUNCI_ASSERT(check_invariants());
+            return request;
+        }
+        drop_finished();
+        next_ = leases_.begin();
+        KUNCI_ASSERT(check_invariants());
+        return std::nullopt;
+    }
+
+    /// What an outcome means. `lease` is null if it means nothing, and is valid until the next call.
+    struct Progress {
+        const Lease* lease = nullptr;
+        bool may_be_free = false;
+        bool has_failed = false;  ///< The next attempt comes after a pause.
+    };
+
+    [[nodiscard]] Progress on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome,
+                                      TimePoint now) {
+        if (outcome.has_reply()) {
+            silent_.note_answer(node, now);
+            heard_at_ = now;
+        }
+        const auto found = in_flight_.find(id);
+        if (found == in_flight_.end()) return {};
+        const Release sent = found->second;
+        note_pace(node, sent, outcome.has_reply(), now);
+        in_flight_.erase(found);
+        Lease& lease = *sent.lease;
+        const bool had_answer = lease.only_echoes();
+        const bool has_blocked = blocks_others(lease);
+        const Verdict* verdict = lease.on_outcome(node, id, outcome, now);
+        if (has_blocked && outcome.has_reply() && !blocks_others(lease)) freed_at_ = now;
+        // The lock may be free even if the first reply found no key: an earlier command that got no reply may
+        // have released it.
+        const bool released = verdict != nullptr && verdict->answer == Verdict::Answer::yes;
+        const bool has_answer = !had_answer && lease.only_echoes();
+        const bool may_be_free = (released || has_answer) && lease.may_free_the_lock() && !is_stopping();
+        KUNCI_ASSERT(check_invariants());
+        return {&lease, may_be_free, verdict != nullptr && !verdict->is_definite()};
+    }
+
+    [[nodiscard]] TimePoint wake_at(TimePoint now) const {
+        if (is_window_full()) return ends_at();                   // wait for an outcome first
+        if (next_ != leases_.begin()) return (TimePoint::min)();  // the pass has more leases to send
+        TimePoint wake = ends_at();
+        const kunci::detail::NodeSet busy = paused(now);
+        const TimePoint end_of_pause = silent_.next_request_at(now);
+        for (const Lease& lease : leases_) {
+            TimePoint due = lease.wake_at(busy);
+            if (end_of_pause < due) due = (std::max)(end_of_pause, lease.wake_at());
+            wake = (std::min)(wake, lease.only_echoes() ? (std::max)(due, echoes_.pauses_until()) : due);
+        }
+        return wake;
+    }
+
+    [[nodiscard]] bool awaits_outcomes(TimePoint now) const { return !leases_.empty() && now < ends_at(); }
+
+    void forget_requests() {
+        for (Lease& lease : leases_) lease.forget_requests();
+        in_flight_.clear();
+        KUNCI_ASSERT(check_invariants());
+    }
+
+  private:
+    static constexpr Duration max_pause_of_silent_node = std::chrono::milliseconds{100};
+
+    /// A request in flight.
+    struct Release {
+        Lease* lease;
+        TimePoint sent_at;
+        bool is_echo;
+    };
+
+    enum class Round { not_yet, started, done };
+
+    /// The limit of a pause, and of the delay that callers suffer. Even sixteen of them take only one timeout.
+    [[nodiscard]] Duration short_time() const { return operation_timeout_ / 16; }
+
+    [[nodiscard]] bool is_stopping() const { return stop_by_ != (TimePoint::max)(); }
+
+    [[nodiscard]] static bool is_releasing(const Lease& lease) { return lease.release_has_begun(); }
+
+    [[nodiscard]] static bool blocks_others(const Lease& lease) {
+        return !lease.only_echoes() && lease.may_lock_others_out();
+    }
+
+    void begin_last_round(TimePoint now) {
+        for (Lease& lease : leases_) {
+            const TimePoint end = saturating_add(now, lease.terms().destructor_timeout());
+            lease.release_at_last(now, (std::min)(stop_by_, end));
+        }
+        last_round_ = Round::started;
+        next_ = leases_.begin();
+    }
+
+    void insert(std::list<Lease>& added, std::list<Lease>::iterator place) noexcept {
+        if (added.empty()) return;
+        const auto first_new = added.begin();
+        leases_.splice(place, added);
+        if (next_ == place) next_ = first_new;
+    }
+
+    /// Returns the nodes that get no request now. A single server is never paused, because it delays no
+    /// other. No node is paused in the last round, which is every lease's last chance.
+    [[nodiscard]] kunci::detail::NodeSet paused(TimePoint now) const {
+        if (is_one_server_ || is_stopping() || is_hurried_) return {};
+        return silent_.paused(now);
+    }
+
+    /// The last round ignores the window, because its time is short.
+    [[nodiscard]] bool is_window_full() const {
+        return is_one_server_ && !is_stopping() &&
+               in_flight_.size() >= (is_hurried_ ? SendWindow::in_a_hurry : window_.size());
+    }
+
+    /// REQUIRES: `sent` is still in `in_flight_`.
+    void note_pace(NodeIndex node, const Release& sent, bool has_reply, TimePoint now) {
+        KUNCI_ASSERT(!in_flight_.empty());
+        if (has_reply) {
+            window_.note_answer(now - sent.sent_at, in_flight_.size());
+        } else {
+            silent_.note_silence(node, sent.sent_at);
+            window_.note_silence();
+        }
+        if (sent.is_echo) echoes_.note_echo(sent.sent_at, now);
+    }
+
+    void drop_finished() {
+        for (auto behind = leases_.end(); behind != leases_.begin();) {  // the oldest batch first
+            const auto each = std::prev(behind);
+            const bool may_be_dropped =
+                leases_.size() > most_for_silent_nodes && each->remains_only_on(silent_.all());
+            if (each->phase() == LeasePhase::over || may_be_dropped) {
+                each->forget_requests();
+                finished_.splice(finished_.end(), leases_, each);
+            } else {
+                behind = each;
+            }
+        }
+        if (finished_.empty()) return;
+        std::erase_if(in_flight_, [](const auto& item) { return !item.second.lease->has_requests(); });
+    }
+
+    /// When to stop, even if work is left.
+    [[nodiscard]] TimePoint ends_at() const {
+        const auto locks_out = [](const Lease& each) { return each.may_lock_others_out(); };
+        if (!is_stopping() || algo::any_of(leases_, locks_out)) return stop_by_;
+        return (std::min)(stop_by_, saturating_add(heard_at_, shortest_last_round));
+    }
+
+    /// The queue may be long, so this looks only at the next lease and at the newest request. Each gets its turn.
+    [[nodiscard]] bool check_invariants() const {
+        if (next_ != leases_.end()) {
+            KUNCI_ASSERT(next_->release_has_begun());
+            KUNCI_ASSERT((next_->terms().nodes == 1) == is_one_server_);
+        }
+        if (!in_flight_.empty()) {
+            KUNCI_ASSERT(!leases_.empty());
+            KUNCI_ASSERT(in_flight_.size() <= leases_.size() * leases_.front().terms().nodes);
+            KUNCI_ASSERT(in_flight_.rbegin()->second.lease->has_requests());
+            KUNCI_ASSERT(in_flight_.rbegin()->first <= last_id_);
+        }
+        KUNCI_ASSERT(batch_size_ <= max_batch);
+        KUNCI_ASSERT(last_round_ == Round::not_yet || is_stopping());
+        return true;
+    }
+
+    const bool is_one_server_;
+    const Duration operation_timeout_;
+    // Invariant: each has begun its release, and has one node exactly if is_one_server_.
+    std::list<Lease> leases_;
+    std::list<Lease>::iterator next_ = leases_.begin();  // the next lease of this pass
+    std::list<Lease> finished_;
+    // By request id. Invariant: each is awaited by one of leases_, which has at most one for each node.
+    std::map<std::uint64_t, Release> in_flight_;
+    // Invariant: no request in flight has a greater id, so the next one is new.
+    std::uint64_t last_id_ = 0;
+    // Invariant: at most max_batch.
+    std::size_t batch_size_ = 0;
+    SilentNodes silent_;
+    SendWindow window_{short_time()};
+    EchoPace echoes_{short_time()};
+    bool echoes_are_due_ = false;  // in this pass
+    TimePoint stop_by_ = (TimePoint::max)();
+    TimePoint heard_at_ = (TimePoint::min)();  // the last reply, or the stop if that is later
+    // Invariant: begins only after `stop`.
+    Round last_round_ = Round::not_yet;
+    TimePoint freed_at_ = (TimePoint::min)();
+    bool is_hurried_ = false;
+};
+
+}  // namespace kunci::protocol

@@ -1,0 +1,48 @@
+#include <kunci/engine/protocol/acquire/queue/recent_queues.hpp>
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <string>
+
+namespace kunci::protocol::recent_queues_test {
+
+using namespace std::chrono_literals;
+
+constexpr TimePoint origin{1h};
+
+TEST(RecentQueuesTest, gives_each_ticket_once) {
+    RecentQueues recent;
+    EXPECT_FALSE(recent.take("k", origin));
+    for (const int ticket : {7, 0}) {
+        recent.note("k", ticket, origin);
+        EXPECT_FALSE(recent.take("other", origin));
+        EXPECT_EQ(recent.take("k", origin).value().ticket, ticket);
+        EXPECT_FALSE(recent.take("k", origin));
+    }
+}
+
+TEST(RecentQueuesTest, keeps_the_ticket_of_one_thread_when_another_hands_over) {
+    RecentQueues recent;
+    recent.note("k", 7, origin);
+    recent.note("k", 0, origin);
+    EXPECT_EQ(recent.take("k", origin).value().ticket, 7);
+}
+
+TEST(RecentQueuesTest, forgets_each_key_after_five_seconds) {
+    RecentQueues recent;
+    recent.note("k", 7, origin);
+    recent.note("other", 8, origin + 1s);
+    EXPECT_FALSE(recent.take("k", origin + 5s));
+    EXPECT_EQ(recent.take("k", origin + 5s - 1ns).value().away_for, 5s - 1ns);
+}
+
+TEST(RecentQueuesTest, remembers_the_last_64_keys) {
+    RecentQueues recent;
+    for (int i = 0; i < 200; ++i) recent.note(std::to_string(i), i, origin + i * 1ms);
+    for (int i = 0; i < 200; ++i)
+        EXPECT_EQ(recent.take(std::to_string(i), origin + 1s).value_or(RecentQueue{-1, 0s}).ticket,
+                  i < 200 - 64 ? -1 : i);
+}
+
+}  // namespace kunci::protocol::recent_queues_test

@@ -1,0 +1,237 @@
+#include <kunci/engine/protocol/release/echo_pace.hpp>
+#include <kunci/engine/protocol/release/release_queue.hpp>
+
+#include "support/lease_script.hpp"
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <cstddef>
+#include <list>
+#include <optional>
+#include <utility>
+#include <vector>
+
+namespace kunci::protocol::release_queue_test {
+
+using namespace std::chrono_literals;
+using test::LeaseScript;
+
+/// A lease that was granted by the first nodes, and refused by the others.
+Lease with_keys(std::size_t keys, std::size_t nodes) {
+    LeaseScript script{{.nodes = nodes}};
+    script.lease.begin(TimePoint::max(), false);
+    for (const Request& request : script.requests())
+        script.answer(request, request.node < keys ? LeaseScript::ok() : LeaseScript::taken());
+    return script.lease;
+}
+
+/// A lease whose acquire may still arrive, so that its release has echoes.
+Lease in_doubt() {
+    LeaseScript script;
+    script.lease.begin(TimePoint::max(), false);
+    script.request();
+    script.lease.forget_requests();
+    return script.lease;
+}
+
+struct Rig {
+    /// The timeout makes the longest pause 100 ms.
+    explicit Rig(std::size_t nodes) : queue{nodes, 1600ms} {}
+
+    void add(Lease lease, std::size_t copies = 1) {
+        lease.release(now, now + 30s, true);
+        EXPECT_TRUE(queue.begin_batch(std::list<Lease>(copies, lease), now));
+    }
+    std::vector<Request> batch() {
+        std::vector<Request> all;
+        if (!queue.begin_batch({}, now)) return all;
+        while (auto next = queue.next_request(now)) all.push_back(*std::move(next));
+        return all;
+    }
+    const LockKey* answer(const Request& request, const Outcome& outcome = LeaseScript::integer(1)) {
+        const ReleaseQueue::Progress progress = queue.on_outcome(request.node, request.id, outcome, now);
+        return progress.may_be_free ? &progress.lease->key() : nullptr;
+    }
+    /// Sends all that is due while node 0 is down. Returns how many requests went to that node.
+    std::size_t run_without_first_node() {
+        std::size_t failed = 0;
+        for (int idle = 0; idle < 2;) {  // the first empty batch may only end a pass
+            const auto sent = batch();
+            idle = sent.empty() ? idle + 1 : 0;
+            for (const Request& request : sent) {
+                failed += request.node == 0 ? 1 : 0;
+                answer(request, request.node == 0 ? LeaseScript::unreachable() : LeaseScript::integer(1));
+            }
+        }
+        return failed;
+    }
+
+    TimePoint now{1h};
+    ReleaseQueue queue;
+};
+
+TEST(ReleaseQueueTest, hands_back_a_released_lease_and_then_has_no_work) {
+    Rig rig{1};
+    rig.add(with_keys(1, 1));
+    const LockKey* key = rig.answer(rig.batch().at(0));
+    ASSERT_NE(key, nullptr);
+    EXPECT_EQ(key->view(), "lock:k");
+    EXPECT_TRUE(rig.batch().empty());
+    EXPECT_TRUE(rig.batch().empty());
+    EXPECT_EQ(rig.queue.take_finished().size(), 1U);
+    EXPECT_FALSE(rig.queue.begin_batch({}, rig.now));
+}
+
+TEST(ReleaseQueueTest, widens_its_window_with_replies_and_narrows_it_without) {
+    Rig rig{1};
+    rig.add(with_keys(1, 1), 20);
+    const auto first = rig.batch();
+    ASSERT_EQ(first.size(), 1U);
+    EXPECT_EQ(rig.queue.wake_at(rig.now), TimePoint::max());
+    rig.answer(first[0]);
+    const auto second = rig.batch();
+    ASSERT_EQ(second.size(), 2U);
+    for (const Request& request : second) rig.answer(request, LeaseScript::unreachable());
+    EXPECT_EQ(rig.batch().size(), 1U);
+}
+
+TEST(ReleaseQueueTest, ends_a_batch_at_its_limit_and_lets_a_new_lease_go_first) {
+    Rig rig{3};
+    rig.add(with_keys(3, 3), 200);
+    std::size_t sent = 0;
+    for (; const auto request = rig.queue.next_request(rig.now); ++sent) rig.answer(*request);
+    EXPECT_EQ(sent, ReleaseQueue::max_batch);
+    EXPECT_LE(rig.queue.wake_at(rig.now), rig.now);
+    Lease other{LockKey{"lock:", "k"}, "other", {.nodes = 3}, 1};
+    other.begin(TimePoint::max(), false);
+    (void)other.next_request(rig.now);
+    other.forget_requests();
+    rig.add(other);
+    EXPECT_TRUE(test::line_of(rig.batch().at(0).command).ends_with(" other"));
+}
+
+TEST(ReleaseQueueTest, asks_a_silent_node_once_a_pause_and_delays_no_other) {
+    Rig rig{3};
+    rig.add(with_keys(3, 3));
+    ASSERT_EQ(rig.run_without_first_node(), 1U);
+    rig.add(with_keys(3, 3), 10);
+    const auto sent = rig.batch();
+    EXPECT_EQ(sent.size(), 20U);
+    for (const Request& request : sent) rig.answer(request);
+    EXPECT_EQ(rig.queue.rest(rig.now), rig.now + 100ms);
+    rig.now += 100ms;
+    const auto probes = rig.batch();
+    ASSERT_EQ(probes.size(), 1U);
+    rig.answer(probes[0]);
+    EXPECT_EQ(rig.batch().size(), 10U);
+}
+
+TEST(ReleaseQueueTest, drops_the_excess_of_leases_that_remain_only_on_silent_nodes) {
+    Rig rig{3};
+    rig.add(with_keys(3, 3), ReleaseQueue::most_for_silent_nodes + 7);
+    rig.run_without_first_node();
+    EXPECT_EQ(rig.queue.take_finished().size(), 7U);
+}
+
+TEST(ReleaseQueueTest, drops_no_lease_that_may_lock_others_out) {
+    Rig rig{1};
+    rig.add(with_keys(1, 1), ReleaseQueue::most_for_silent_nodes + 7);
+    rig.run_without_first_node();
+    EXPECT_TRUE(rig.queue.take_finished().empty());
+}
+
+TEST(ReleaseQueueTest, reports_a_free_lock_at_the_first_reply_and_when_an_echo_finds_the_key) {
+    Rig rig{1};
+    rig.add(in_doubt());
+    const auto is_free_after = [&](const Outcome& outcome) {
+        rig.now += 1s;
+        const Request request = rig.batch().at(0);
+        const bool is_free = rig.answer(request, outcome) != nullptr;
+        EXPECT_TRUE(rig.batch().empty());  // ends the pass
+        return is_free;
+    };
+    EXPECT_FALSE(is_free_after(LeaseScript::unreachable()));
+    EXPECT_TRUE(is_free_after(LeaseScript::integer(0)));
+    EXPECT_FALSE(is_free_after(LeaseScript::integer(0)));
+    EXPECT_TRUE(is_free_after(LeaseScript::integer(1)));
+}
+
+TEST(ReleaseQueueTest, reports_no_free_lock_for_a_failed_round) {
+    Rig rig{3};
+    rig.add(with_keys(1, 3));
+    const auto sent = rig.batch();
+    ASSERT_FALSE(sent.empty());
+    for (const Request& request : sent) EXPECT_EQ(rig.answer(request), nullptr);
+}
+
+TEST(ReleaseQueueTest, pauses_echoes_after_a_slow_one_but_no_first_release) {
+    Rig rig{1};
+    rig.add(in_doubt());
+    rig.answer(rig.batch().at(0), LeaseScript::integer(0));
+    ASSERT_TRUE(rig.batch().empty());
+    rig.now = rig.queue.wake_at(rig.now);
+    const Request echo = rig.batch().at(0);
+    rig.now += 20ms;
+    rig.answer(echo, LeaseScript::integer(0));
+    const TimePoint end_of_pause = rig.now + 80ms;
+    // This lease has its first echo due after 50 ms.
+    rig.add(in_doubt());
+    rig.answer(rig.batch().at(0), LeaseScript::integer(0));
+    EXPECT_EQ(rig.queue.wake_at(rig.now), end_of_pause);
+    rig.now = end_of_pause - 1ns;
+    EXPECT_TRUE(rig.batch().empty());
+    rig.now = end_of_pause;
+    EXPECT_EQ(rig.batch().size(), 1U);
+}
+
+TEST(ReleaseQueueTest, gives_every_lease_one_last_try_regardless_of_window_and_pauses) {
+    for (const std::size_t nodes : {1U, 3U}) {
+        Rig rig{nodes};
+        rig.add(with_keys(nodes, nodes), 5);
+        rig.run_without_first_node();
+        rig.queue.stop(rig.now);
+        const auto sent = rig.batch();
+        ASSERT_EQ(sent.size(), 5U);
+        EXPECT_EQ(rig.answer(sent[0]), nullptr);  // nobody is left to be told
+        for (std::size_t i = 1; i < sent.size(); ++i) rig.answer(sent[i], LeaseScript::unreachable());
+        EXPECT_EQ(rig.queue.rest(rig.now), std::nullopt);
+        EXPECT_FALSE(rig.queue.begin_batch({}, rig.now));
+    }
+}
+
+TEST(ReleaseQueueTest, ends_the_last_round_soon_unless_a_lease_may_lock_others_out) {
+    for (const std::size_t keys : {1U, 2U}) {
+        Rig rig{3};
+        rig.add(with_keys(keys, 3));
+        rig.queue.stop(rig.now);
+        ASSERT_FALSE(rig.batch().empty());
+        const TimePoint end = rig.now + (keys == 1 ? ReleaseQueue::shortest_last_round : 1600ms);
+        EXPECT_EQ(rig.queue.wake_at(rig.now), end);
+        EXPECT_TRUE(rig.queue.awaits_outcomes(end - 1ns));
+        EXPECT_FALSE(rig.queue.awaits_outcomes(end));
+    }
+}
+
+TEST(ReleaseQueueTest, ends_the_last_round_by_a_given_time_but_always_leaves_it_some) {
+    for (const Duration left : {-1000ms, 300ms}) {
+        Rig rig{3};
+        rig.add(with_keys(2, 3));
+        rig.queue.stop(rig.now, rig.now + left);
+        ASSERT_FALSE(rig.batch().empty());
+        EXPECT_EQ(rig.queue.wake_at(rig.now), rig.now + (std::max)(left, ReleaseQueue::shortest_last_round));
+    }
+}
+
+TEST(EchoPaceTest, pauses_four_times_as_long_as_echoes_took_up_to_a_limit) {
+    const TimePoint sent{1h};
+    EchoPace pace{100ms};
+    pace.note_echo(sent, sent + 10ms);
+    EXPECT_EQ(pace.pauses_until(), sent + 50ms);
+    pace.note_echo(sent, sent + 11ms);  // it overlaps with the first but for 1 ms
+    EXPECT_EQ(pace.pauses_until(), sent + 54ms);
+    pace.note_echo(sent + 1s, sent + 2s);
+    EXPECT_EQ(pace.pauses_until(), sent + 2100ms);
+}
+
+}  // namespace kunci::protocol::release_queue_test
