@@ -3,6 +3,7 @@
 // The input begins with 12 digits, which `terms_from` and `Life` read. Each further letter is one event.
 // `Life::act` lists them. After the end of the input no server answers, and the life must still end.
 
+#include <kunci/engine/protocol/acquire/queue/queue_findings.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 
 #include "fuzz/checks.hpp"
@@ -70,7 +71,7 @@ class Life {
         if (lease_.phase() == Phase::held) hold();
         release(false);
         released.note(lease_.release_state() == protocol::LeaseRelease::released);
-        handed_off.note(lease_.has_handed_over());
+        handed_off.note(protocol::has_handed_over(lease_));
         if (!lease_.owes_a_release(protocol::HolderIs::gone)) return;
         release(true);
         released_later.note(lease_.release_state() == protocol::LeaseRelease::released);

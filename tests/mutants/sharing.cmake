@@ -59,7 +59,7 @@ mutant(reader_that_passes_the_queue "a newcomer goes behind those who wait" ORAC
 change(${shared_twins} "const bool passes =" "if (MUTANT) return false; ORIGINAL")
 
 mutant(no_veto "the node of the queue can refuse a reader" ORACLE served WITHIN 30 WORLD --sharers --servers 3)
-change(engine/protocol/quorum/quorum_vote.hpp "has_veto(nodes);" "!MUTANT && ORIGINAL")
+change(engine/protocol/quorum/quorum_vote.hpp "has_veto(nodes, terms);" "!MUTANT && ORIGINAL")
 
 mutant(group_without_gaps "a writer that only polls gets a turn" ORACLE served WITHIN 30 WORLD --sharers)
 change(${group_twin} "if (is_in_gap() || time_to_empty() > 0) return true;" "if (MUTANT) return false; ORIGINAL")
@@ -74,7 +74,7 @@ mutant(used_gap_forgotten "and then has shown itself" ORACLE served WITHIN 100 W
 change(${group_twin} "if (gap == \"used\" || is_old_plan)" "if (!MUTANT) ORIGINAL")
 
 mutant(try_without_writer_intent "a repeated try shows itself" ORACLE served WITHIN 100 WORLD --sharers)
-change(engine/protocol/acquire/acquire_verbs.hpp "shows_intent_ = true;" "if (!MUTANT) ORIGINAL")
+change(engine/protocol/acquire/acquire_verbs.hpp "terms.shows_intent || has_met_group_" "(!MUTANT && (ORIGINAL))")
 
 mutant(lock_delay_ignored "the key outlives the lease by lock_delay" ORACLE containment WITHIN 10 WORLD --lock-delay)
 change(${node}/lease_terms.hpp "return ttl + lock_delay;" "if (MUTANT) return ttl; ORIGINAL")

@@ -34,7 +34,7 @@ change(${queue_twin} "const double ttl = number_in(take_word(words));"
 
 # The waiter takes the message for the reply to a claim that it never sends.
 mutant(grant_starts_the_lease "a waiter confirms its turn" ORACLE containment WITHIN 10 WORLD --plain)
-change(${caller} "lease_.begin(limit_.deadline, limit_.is_last);" "ORIGINAL
+change(${caller} "lease_.begin(terms_of_try(now, reserved_on));" "ORIGINAL
     if (const auto claim = MUTANT && claim_ == Claim::in_turn ? lease_.next_request(now) : std::nullopt)
         lease_.on_outcome(claim->node, claim->id, Reply::array({Reply::integer(1), Reply::integer(-2)}), now);")
 

@@ -57,7 +57,7 @@ class Knowledge {
 
     explicit Knowledge(Commands& commands)
         : commands_{&commands}, lease_{LockKey{{}, "k"}, "mine", terms(), 0} {
-        lease_.begin(now + std::chrono::seconds{1}, true);
+        lease_.begin({.deadline = now + std::chrono::seconds{1}, .is_last = true});
         take_requests();
     }
 

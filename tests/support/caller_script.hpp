@@ -42,7 +42,7 @@ class CallerScript : protocol::Caller::Owner {
 
     CallerScript(LineScript& its_client, protocol::Lease& its_lease, const protocol::RetryPolicy& policy,
                  std::uint64_t seed = 2, kunci::detail::NodeSet owed_on = {})
-        : caller{*this, its_lease, policy, seed, owed_on},
+        : caller{*this, its_lease, policy, seed, {.owed_on = owed_on}},
           client_{its_client},
           lease_{its_lease},
           seed_{seed} {}

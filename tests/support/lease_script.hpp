@@ -52,7 +52,7 @@ class LeaseScript {
 
     /// Acquires at `now`; the answer comes after `round_trip`.
     void acquire(Duration round_trip = Duration::zero()) {
-        lease.begin(TimePoint::max(), false);
+        lease.begin({});
         const auto all = requests();
         now += round_trip;
         for (const auto& each : all) answer(each, ok());

@@ -39,9 +39,9 @@ class AssertionsDeathTest : public ::testing::Test {
 };
 
 TEST_F(AssertionsDeathTest, a_lease_begins_no_try_while_one_is_pending) {
-    script_.lease.begin(TimePoint::max(), false);
+    script_.lease.begin({});
     EXPECT_DEATH(
-        script_.lease.begin(TimePoint::max(), false),
+        script_.lease.begin({}),
         failure_in("lease.hpp",
                    "phase_ == Phase::idle || (phase_ == Phase::acquiring && try_state_ != Try::pending)"));
 }

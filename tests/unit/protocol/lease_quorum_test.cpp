@@ -32,7 +32,7 @@ constexpr Duration ten_second_validity = 10s - 100ms - 2ms;
 
 TEST(LeaseOnFiveNodes, asks_all_at_once) {
     LeaseScript s{five_nodes};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto requests = s.requests();
     ASSERT_EQ(requests.size(), 5U);
     for (std::size_t i = 0; i < 5; ++i) EXPECT_EQ(requests[i].node, i);
@@ -40,7 +40,7 @@ TEST(LeaseOnFiveNodes, asks_all_at_once) {
 
 TEST(LeaseOnFiveNodes, is_held_as_soon_as_three_have_granted) {
     LeaseScript s{five_nodes};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto requests = s.requests();
     s.answer(requests[4], LeaseScript::ok());
     s.answer(requests[0], LeaseScript::ok());
@@ -51,7 +51,7 @@ TEST(LeaseOnFiveNodes, is_held_as_soon_as_three_have_granted) {
 
 TEST(LeaseOnFiveNodes, is_refused_as_soon_as_no_quorum_is_left) {
     LeaseScript s{five_nodes};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto requests = s.requests();
     s.answer(requests[0], LeaseScript::ok());
     s.answer(requests[1], LeaseScript::taken());
@@ -65,7 +65,7 @@ TEST(LeaseOnFiveNodes, is_refused_as_soon_as_no_quorum_is_left) {
 
 TEST(LeaseOnFiveNodes, fails_rather_than_being_refused_when_too_many_could_not_be_asked) {
     LeaseScript s{five_nodes};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto requests = s.requests();
     s.answer(requests[0], LeaseScript::taken());
     s.answer(requests[1], LeaseScript::unreachable());
@@ -77,7 +77,7 @@ TEST(LeaseOnFiveNodes, fails_rather_than_being_refused_when_too_many_could_not_b
 
 TEST(LeaseOnFiveNodes, counts_the_quorum_over_all_nodes_not_over_the_reachable_ones) {
     LeaseScript s{five_nodes};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto requests = s.requests();
     for (const int dead : {0, 1, 2})
         s.answer(requests[static_cast<std::size_t>(dead)], LeaseScript::unreachable());
@@ -138,7 +138,7 @@ TEST(LeaseOnFiveNodes, survives_two_nodes_that_lost_it_and_not_three) {
 
 TEST(LeaseOnFiveNodes, asks_every_node_that_was_ever_asked_for_the_release) {
     LeaseScript s{five_nodes};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto requests = s.requests();
     s.answer(requests[0], LeaseScript::ok());
     for (const std::size_t i : {1U, 2U, 3U}) s.answer(requests[i], LeaseScript::taken());
@@ -153,7 +153,7 @@ TEST(LeaseOnFiveNodes, asks_every_node_that_was_ever_asked_for_the_release) {
 
 /// Asks all five, and has so many of them grant it.
 std::vector<Request> begin_with_grants(LeaseScript& s, std::size_t grants) {
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     std::vector<Request> requests = s.requests();
     for (std::size_t i = 0; i < grants; ++i) s.answer(requests[i], LeaseScript::ok());
     return requests;
@@ -177,7 +177,7 @@ TEST(LeaseOnFiveNodes, waits_a_moment_for_the_rest_when_it_is_refused_and_no_lon
 TEST(LeaseOnFiveNodes, waits_a_moment_for_the_rest_when_it_is_granted_after_a_refusal) {
     LeaseScript s{five_nodes};
     s.lease.restart_with("another");
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     for (const Request& each : s.requests()) {
         if (each.node < 3) s.answer(each, LeaseScript::claimed());
     }
@@ -207,13 +207,13 @@ TEST(LeaseOnFiveNodes, waits_only_once_for_who_the_rest_are) {
     LeaseTerms terms = five_nodes;
     terms.first_contact = true;
     LeaseScript s{terms};
-    s.lease.begin(s.now + 1s, false);
+    s.lease.begin({.deadline = s.now + 1s});
     const auto first = s.requests();
     for (const std::size_t i : {0U, 1U, 2U}) s.answer(first[i], LeaseScript::taken());
     s.wait_for_stragglers();
     ASSERT_EQ(s.lease.try_state(), Try::refused);
     s.lease.restart_with("another token");
-    s.lease.begin(s.now + 1s, false);
+    s.lease.begin({.deadline = s.now + 1s});
     const auto second = s.requests();
     for (const std::size_t i : {0U, 1U, 2U}) s.answer(second[i], LeaseScript::claimed());
     EXPECT_LT(s.lease.wake_at(), s.now + 10ms);
@@ -367,7 +367,7 @@ TEST(LeaseOnFiveNodes, begins_a_new_round_with_a_new_token) {
     ASSERT_EQ(s.lease.try_state(), Try::refused);
     s.lease.restart_with("another");
     EXPECT_FALSE(s.lease.may_hold_a_key());
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     for (const Request& each : s.requests()) {
         EXPECT_EQ(each.verb, Verb::claim);
         EXPECT_EQ(each.command[4], "another");
@@ -423,7 +423,7 @@ TEST(LeaseOnFiveNodes, leaves_nothing_behind_if_only_refreshes_had_no_answer) {
 
 TEST(LeaseOnFiveNodes, may_lock_others_out_if_it_may_be_on_three) {
     LeaseScript s{five_nodes};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto requests = s.requests();
     s.answer(requests[0], LeaseScript::ok());
     for (const std::size_t taken : {2U, 3U, 4U}) s.answer(requests[taken], LeaseScript::taken());
@@ -432,7 +432,7 @@ TEST(LeaseOnFiveNodes, may_lock_others_out_if_it_may_be_on_three) {
     EXPECT_FALSE(s.lease.may_lock_others_out());
 
     LeaseScript silent{five_nodes};
-    silent.lease.begin(silent.now + 1s, true);
+    silent.lease.begin({.deadline = silent.now + 1s, .is_last = true});
     ASSERT_EQ(silent.requests().size(), 5U);
     silent.lease.forget_requests();
     EXPECT_TRUE(silent.lease.may_lock_others_out());
@@ -442,7 +442,7 @@ TEST(LeaseOnFiveNodes, tells_a_split_vote_from_a_holder) {
     const auto after_claims = [](const std::array<std::int64_t, 5>& holders) {
         LeaseScript s{five_nodes};
         s.lease.restart_with("another");
-        s.lease.begin(s.now + 1s, true);
+        s.lease.begin({.deadline = s.now + 1s, .is_last = true});
         for (const Request& each : s.requests()) {
             const std::int64_t holder = holders.at(each.node);
             s.answer(each, holder == 0 ? LeaseScript::claimed() : LeaseScript::claim_refused(1000, holder));
@@ -477,7 +477,7 @@ TEST(LeaseOnFiveNodes, gives_up_at_once_only_if_a_quorum_is_hopeless) {
     const auto denied = LeaseScript::error("NOPERM this user has no permissions to run the 'set' command");
     for (const std::size_t hopeless : {2U, 3U}) {
         LeaseScript s{five_nodes};
-        s.lease.begin(s.now + 1s, true);
+        s.lease.begin({.deadline = s.now + 1s, .is_last = true});
         const auto requests = s.requests();
         for (const Request& each : requests) {
             s.answer(each, each.node < hopeless ? denied : LeaseScript::unreachable());
@@ -488,7 +488,7 @@ TEST(LeaseOnFiveNodes, gives_up_at_once_only_if_a_quorum_is_hopeless) {
 
 TEST(LeaseOnThreeNodes, waits_for_no_dead_node_when_another_has_voted_for_somebody_else) {
     LeaseScript s{{.nodes = 3, .ttl = 10s}};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto requests = s.requests();
     s.answer(requests[0], LeaseScript::ok());
     s.answer(requests[1], LeaseScript::taken());
@@ -500,7 +500,7 @@ TEST(LeaseOnThreeNodes, waits_for_no_dead_node_when_another_has_voted_for_somebo
     LeaseScript far{{.nodes = 3, .ttl = 10s}};
     for (int round = 0; round < 7; ++round) {
         far.lease.restart_with("another");
-        far.lease.begin(far.now + 1s, true);
+        far.lease.begin({.deadline = far.now + 1s, .is_last = true});
         const auto asked = far.requests();
         far.answer(asked[0], LeaseScript::claimed());
         far.answer(asked[1], LeaseScript::claim_refused(1000));
@@ -508,7 +508,7 @@ TEST(LeaseOnThreeNodes, waits_for_no_dead_node_when_another_has_voted_for_somebo
         ASSERT_EQ(far.lease.try_state(), Try::refused);
     }
     far.lease.restart_with("another");
-    far.lease.begin(far.now + 1s, true);
+    far.lease.begin({.deadline = far.now + 1s, .is_last = true});
     const auto again = far.requests();
     far.answer(again[0], LeaseScript::claimed());
     far.answer(again[1], LeaseScript::claim_refused(1000));
@@ -583,7 +583,7 @@ TEST(LeaseOnThreeNodes, keeps_the_pace_of_a_release_that_follows_a_refresh) {
 
 TEST(LeaseOnThreeNodes, was_lost_though_a_node_that_never_had_it_says_so_late) {
     LeaseScript s{{.nodes = 3, .ttl = 10s}};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto requests = s.requests();
     s.answer(requests[0], LeaseScript::ok());
     s.answer(requests[1], LeaseScript::ok());

@@ -34,7 +34,7 @@ constexpr Duration validity = 10s - 100ms - 2ms;
 
 TEST(Lease, is_acquired_by_one_plain_set) {
     LeaseScript s{ten_seconds};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto request = s.request();
     EXPECT_EQ(line_of(request.command), "SET lock:k token NX EX 10");
     EXPECT_TRUE(s.idle());
@@ -45,7 +45,7 @@ TEST(Lease, is_acquired_by_one_plain_set) {
 
 TEST(Lease, says_milliseconds_where_the_ttl_is_not_whole_seconds) {
     LeaseScript s{{.ttl = 1500ms}};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     EXPECT_EQ(line_of(s.request().command), "SET lock:k token NX PX 1500");
 }
 
@@ -67,7 +67,7 @@ TEST(Lease, is_not_held_when_the_answer_comes_after_the_lease_would_have_ended) 
 
 TEST(Lease, that_was_refused_leaves_nothing_to_clean_up) {
     LeaseScript s{ten_seconds};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     s.answer(s.request(), LeaseScript::taken());
     EXPECT_EQ(s.lease.try_state(), Try::refused);
     EXPECT_FALSE(s.lease.may_hold_a_key());
@@ -75,9 +75,9 @@ TEST(Lease, that_was_refused_leaves_nothing_to_clean_up) {
 
 TEST(Lease, asks_again_by_the_script_that_knows_its_own_token) {
     LeaseScript s{ten_seconds};
-    s.lease.begin(s.now + 1s, false);
+    s.lease.begin({.deadline = s.now + 1s});
     s.answer(s.request(), LeaseScript::taken());
-    s.lease.begin(s.now + 1s, false);
+    s.lease.begin({.deadline = s.now + 1s});
     const auto request = s.request();
     EXPECT_EQ(line_of(request.command),
               "EVALSHA " + std::string{kunci::scripts::claim.sha1} + " 1 lock:k token 10000");
@@ -88,7 +88,7 @@ TEST(Lease, asks_again_by_the_script_that_knows_its_own_token) {
 
 TEST(Lease, is_not_locked_out_by_its_own_lost_reply) {
     LeaseScript s{ten_seconds};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto first = s.request();
     s.now += 100ms;
     EXPECT_EQ(s.answer(first, LeaseScript::maybe_executed()), nullptr);
@@ -104,14 +104,14 @@ TEST(Lease, is_not_locked_out_by_its_own_lost_reply) {
 
 TEST(Lease, repeats_an_unknown_outcome_only_once_and_never_after_the_deadline) {
     LeaseScript s{ten_seconds};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     s.answer(s.request(), LeaseScript::maybe_executed());
     s.answer(s.request(), LeaseScript::maybe_executed());
     EXPECT_EQ(s.lease.try_state(), Try::failed);
     EXPECT_TRUE(s.lease.may_hold_a_key());
 
     LeaseScript late{ten_seconds};
-    late.lease.begin(late.now + 1s, true);
+    late.lease.begin({.deadline = late.now + 1s, .is_last = true});
     const auto request = late.request();
     late.now += 1s;
     late.answer(request, LeaseScript::maybe_executed());
@@ -121,7 +121,7 @@ TEST(Lease, repeats_an_unknown_outcome_only_once_and_never_after_the_deadline) {
 
 TEST(Lease, that_was_certainly_not_asked_for_leaves_nothing_to_clean_up) {
     LeaseScript s{ten_seconds};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     s.answer(s.request(), LeaseScript::unreachable());
     EXPECT_EQ(s.lease.try_state(), Try::failed);
     EXPECT_EQ(s.lease.verdict().code, Errc::unreachable);
@@ -130,7 +130,7 @@ TEST(Lease, that_was_certainly_not_asked_for_leaves_nothing_to_clean_up) {
 
 TEST(Lease, keeps_the_doubt_of_an_earlier_attempt) {
     LeaseScript s{ten_seconds};
-    s.lease.begin(s.now + 1s, false);
+    s.lease.begin({.deadline = s.now + 1s});
     s.answer(s.request(), LeaseScript::maybe_executed());
     s.answer(s.request(), LeaseScript::claim_refused(500));
     EXPECT_EQ(s.lease.try_state(), Try::refused);
@@ -140,19 +140,19 @@ TEST(Lease, keeps_the_doubt_of_an_earlier_attempt) {
 
 TEST(Lease, bounds_each_command_by_the_operation_timeout_and_the_try) {
     LeaseScript s{{.ttl = 10s, .operation_timeout = 500ms}};
-    s.lease.begin(s.now + 1s, false);
+    s.lease.begin({.deadline = s.now + 1s});
     EXPECT_EQ(s.request().deadline, s.now + 500ms);
     LeaseScript t{{.ttl = 10s, .operation_timeout = 500ms}};
-    t.lease.begin(t.now + 200ms, true);
+    t.lease.begin({.deadline = t.now + 200ms, .is_last = true});
     EXPECT_EQ(t.request().deadline, t.now + 200ms);
 }
 
 TEST(Lease, wants_to_be_recalled_only_when_nothing_follows) {
     LeaseScript s{ten_seconds};
-    s.lease.begin(s.now + 1s, false);
+    s.lease.begin({.deadline = s.now + 1s});
     EXPECT_FALSE(s.request().recall);
     LeaseScript t{ten_seconds};
-    t.lease.begin(t.now + 1s, true);
+    t.lease.begin({.deadline = t.now + 1s, .is_last = true});
     EXPECT_TRUE(t.request().recall);
 }
 
@@ -182,9 +182,9 @@ TEST(Lease, does_not_go_round_in_circles_when_the_text_is_not_known_either) {
 
 TEST(Lease, counts_a_claim_by_text_from_its_own_send) {
     LeaseScript s{ten_seconds};
-    s.lease.begin(s.now + 1s, false);
+    s.lease.begin({.deadline = s.now + 1s});
     s.answer(s.request(), LeaseScript::taken());
-    s.lease.begin(s.now + 5s, false);
+    s.lease.begin({.deadline = s.now + 5s});
     const auto by_digest = s.request();
     s.now += 300ms;
     s.answer(by_digest, LeaseScript::no_script());
@@ -435,7 +435,7 @@ TEST(Lease, is_deleted_when_its_least_hold_is_over) {
 
 TEST(Lease, that_was_never_granted_is_deleted_whatever_its_least_hold) {
     LeaseScript s{{.ttl = 10s, .hold_at_least = 60s}};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto set = s.request();
     s.now = set.deadline;
     s.answer(set, LeaseScript::maybe_executed());
@@ -555,7 +555,7 @@ TEST(Lease, waits_for_the_refresh_under_way_before_it_sends_the_release) {
 
 TEST(Lease, releases_a_grant_that_comes_after_it_was_given_up) {
     LeaseScript s{ten_seconds};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto acquire = s.request();
     s.lease.release(s.now, s.now + 10s, true);
     s.answer(acquire, LeaseScript::ok());
@@ -598,11 +598,11 @@ TEST(Lease, persists_until_the_deadline_with_growing_pauses) {
 /// An acquire whose first attempt had no answer.
 LeaseScript in_doubt() {
     LeaseScript s{{.ttl = 10s, .operation_timeout = 200ms}};
-    s.lease.begin(s.now + 1s, false);
+    s.lease.begin({.deadline = s.now + 1s});
     const auto set = s.request();
     s.now = set.deadline;
     s.answer(set, LeaseScript::maybe_executed());
-    s.lease.begin(s.now + 1s, false);
+    s.lease.begin({.deadline = s.now + 1s});
     return s;
 }
 
@@ -677,7 +677,7 @@ TEST(Lease, is_asked_for_a_last_time_when_its_ttl_is_over_though_a_question_befo
 
 TEST(Lease, goes_on_asking_soon_after_an_outage_has_ended) {
     LeaseScript s{{.ttl = 60s, .operation_timeout = 1s}};
-    s.lease.begin(s.now + 1s, false);
+    s.lease.begin({.deadline = s.now + 1s});
     s.answer(s.request(), LeaseScript::maybe_executed());
     s.answer(s.request(), LeaseScript::maybe_executed());
     s.lease.release(s.now, s.now + 60s, true);
@@ -723,14 +723,14 @@ TEST(Lease, counts_each_attempt_without_an_answer) {
     const auto claim = s.request();
     s.now = claim.deadline;
     s.answer(claim, LeaseScript::maybe_executed());
-    s.lease.begin(s.now + 1s, false);
+    s.lease.begin({.deadline = s.now + 1s});
     s.answer(s.request(), Outcome{Reply::array({Reply::integer(1), Reply::integer(9800)})});
     EXPECT_TRUE(kunci::test::may_revive(s.lease)) << "two were out, and one has made the key";
 }
 
 TEST(Lease, that_was_granted_too_late_leaves_a_key_and_nothing_to_echo) {
     LeaseScript s{{.ttl = 100ms, .operation_timeout = 2s}};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto set = s.request();
     s.now += 100ms;
     s.answer(set, LeaseScript::ok());

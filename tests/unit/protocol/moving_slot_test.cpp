@@ -1,4 +1,5 @@
 // A lease whose slot in a cluster is half moved, so that no command may have two keys.
+#include <kunci/engine/protocol/acquire/queue/queue_findings.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/testing/model_redis.hpp>
 
@@ -37,7 +38,7 @@ class MovingSlot : public ::testing::Test {
 
     void draw_number(std::int64_t number) {
         s_.emplace(protocol::LeaseTerms{.ttl = 100ms, .fencing = true});
-        s_->lease.begin(s_->now + 1s, false);
+        s_->lease.begin({.deadline = s_->now + 1s});
         expect(scripts::fenced_claim, try_again);
         expect(scripts::claim, LeaseScript::claimed());
         expect(scripts::next_number, LeaseScript::integer(number));
@@ -49,7 +50,7 @@ class MovingSlot : public ::testing::Test {
 
 TEST_F(MovingSlot, is_probed_and_released_without_the_queue_which_stays_allowed) {
     s_.emplace(protocol::LeaseTerms{.unprobed = kunci::detail::NodeSet::all(), .hand_off = true});
-    s_->lease.begin(s_->now + 1s, false);
+    s_->lease.begin({.deadline = s_->now + 1s});
     expect(scripts::hand_over, try_again);
     expect(scripts::release, LeaseScript::integer(0));
     s_->answer(s_->request(), LeaseScript::ok());
@@ -61,7 +62,7 @@ TEST_F(MovingSlot, is_probed_and_released_without_the_queue_which_stays_allowed)
     expect(scripts::hand_over, try_again);
     expect(scripts::release, LeaseScript::integer(1));
     EXPECT_EQ(s_->lease.release_state(), protocol::LeaseRelease::released);
-    EXPECT_FALSE(s_->lease.hand_over_is_forbidden());
+    EXPECT_FALSE(protocol::hand_over_is_forbidden(s_->lease));
 }
 
 TEST_F(MovingSlot, gives_a_fencing_token_in_three_steps) {
@@ -92,7 +93,7 @@ TEST_F(MovingSlot, grants_nothing_after_the_lease_of_the_first_step_and_stays_wi
     expect(scripts::claim, still_ours);
     EXPECT_EQ(s_->lease.try_state(), LeaseTry::failed);
     EXPECT_TRUE(s_->lease.may_hold_a_key());
-    s_->lease.begin(s_->now + 1s, false);
+    s_->lease.begin({.deadline = s_->now + 1s});
     expect(scripts::claim, still_ours);
     expect(scripts::next_number, LeaseScript::integer(8));
 }

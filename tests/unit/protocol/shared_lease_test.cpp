@@ -10,6 +10,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace kunci::protocol::shared_lease_test {
@@ -36,7 +37,7 @@ const std::string queue = "waiters:{lock:k} waiters-order:{lock:k} waiters-alive
 
 TEST(SharedLease, is_claimed_refreshed_and_released_by_its_own_scripts) {
     LeaseScript s{reader, token};
-    s.lease.begin(s.now + 1s, false);
+    s.lease.begin({.deadline = s.now + 1s});
     const Request claim = s.request();
     EXPECT_EQ(claim.command[1], scripts::shared_claim.sha1);
     EXPECT_EQ(arguments_of(claim), "4 lock:k " + queue + std::string{token} + " 10000 tries 0 1");
@@ -56,7 +57,7 @@ TEST(SharedLease, is_claimed_without_the_queue_if_its_keys_are_refused) {
     for (const char* error :
          {"NOPERM this user has no permissions to access one of the keys", "TRYAGAIN later"}) {
         LeaseScript s{reader, token};
-        s.lease.begin(s.now + 1s, false);
+        s.lease.begin({.deadline = s.now + 1s});
         s.answer(s.request(), LeaseScript::error(error));
         const Request plain = s.request();
         EXPECT_EQ(arguments_of(plain), "1 lock:k " + std::string{token} + " 10000 tries 0 1");
@@ -69,7 +70,7 @@ TEST(SharedLease, with_fencing_fails_in_a_half_moved_slot) {
     LeaseTerms terms = reader;
     terms.fencing = true;
     LeaseScript s{terms, token};
-    s.lease.begin(s.now + 1s, false);
+    s.lease.begin({.deadline = s.now + 1s});
     s.answer(s.request(), LeaseScript::error("TRYAGAIN later"));
     const Request plain = s.request();
     EXPECT_EQ(arguments_of(plain), "2 lock:k fence:{lock:k} " + std::string{token} + " 10000 tries 0 1");
@@ -109,9 +110,9 @@ TEST(SharedLease, with_a_short_wait_tries_first_though_its_client_has_just_left_
 /// A reader's try that the two nodes without the queue have granted.
 class Veto : public ::testing::Test {
   protected:
-    Veto() { s_.lease.begin(s_.now + 1s, false); }
-
-    void grant_elsewhere() {
+    void grant_elsewhere(TryTerms terms = {}) {
+        terms.deadline = s_.now + 1s;
+        s_.lease.begin(std::move(terms));
         requests_ = s_.requests();
         s_.answer(requests_[0], LeaseScript::claimed());
         s_.answer(requests_[1], LeaseScript::claimed());
@@ -136,22 +137,19 @@ TEST_F(Veto, also_comes_from_a_writer_that_has_only_that_node_so_far) {
 }
 
 TEST_F(Veto, does_not_stop_the_first_waiter_that_looks_past_a_leftover) {
-    s_.lease.quorum_vote().look_past_queue();
-    grant_elsewhere();
+    grant_elsewhere({.looks_past_queue = true});
     s_.answer(requests_[2], LeaseScript::claim_refused(1000));
     EXPECT_EQ(s_.lease.try_state(), LeaseTry::granted);
 }
 
 TEST_F(Veto, does_not_come_from_a_lock_that_the_client_has_released) {
-    s_.lease.quorum_vote().overlook({7, 8});
-    grant_elsewhere();
+    grant_elsewhere({.own_orphans = {7, 8}});
     s_.answer(requests_[2], LeaseScript::claim_refused(1000, 8));
     EXPECT_EQ(s_.lease.try_state(), LeaseTry::granted);
 }
 
 TEST_F(Veto, comes_from_the_next_writer_after_such_a_lock) {
-    s_.lease.quorum_vote().overlook({7, 8});
-    grant_elsewhere();
+    grant_elsewhere({.own_orphans = {7, 8}});
     s_.answer(requests_[2], LeaseScript::claim_refused(1000, 9));
     EXPECT_EQ(s_.lease.try_state(), LeaseTry::refused);
 }

@@ -74,7 +74,7 @@ TEST_F(TenureTest, is_refreshed_as_long_as_it_is_held) {
 TEST_F(TenureTest, goes_on_from_its_compact_form_as_before) {
     const LeaseTerms terms{.ttl = 9s, .max_hold = 60s, .hold_at_least = 50s, .fencing = true};
     LeaseScript script{terms};
-    script.lease.begin(TimePoint::max(), false);
+    script.lease.begin({});
     // An attempt without an answer, which may be executed yet, and one that succeeds.
     script.answer(script.request(), LeaseScript::maybe_executed());
     script.answer(script.request(),

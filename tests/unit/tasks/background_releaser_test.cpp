@@ -32,7 +32,7 @@ class BackgroundReleaserTest : public testing::Test {
     /// A lease that was acquired, as far as it knows.
     Lease acquired(const std::string& key) {
         Lease lease{kunci::LockKey{"", key}, "token", {.ttl = 30s, .auto_refresh = false}, 1};
-        lease.begin(TimePoint::max(), false);
+        lease.begin({});
         const auto request = lease.next_request(clock_.now());
         server_.command({"SET", key, "token", "PX", "30000"});
         lease.on_outcome(0, request->id, kunci::Reply::status("OK"), clock_.now());
@@ -42,7 +42,7 @@ class BackgroundReleaserTest : public testing::Test {
     /// A lease whose acquire had no answer, and may yet be executed.
     Lease in_doubt(const std::string& key) {
         Lease lease{kunci::LockKey{"", key}, "token", {.ttl = 30s, .auto_refresh = false}, 1};
-        lease.begin(TimePoint::max(), false);
+        lease.begin({});
         static_cast<void>(lease.next_request(clock_.now()));
         lease.forget_requests();
         return lease;

@@ -2,6 +2,7 @@
 
 #include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/quorum/votes.hpp>
 #include <kunci/engine/protocol/tenure.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/impl/traces.hpp>
@@ -63,7 +64,7 @@ inline void learn_from_refresh(KnownToken& token, const Lease& lease, TimePoint 
     const bool is_over = lease.try_state() == LeaseTry::refused;
     if (is_over && !token.knows_validity()) {
         token.valid_until = now;
-    } else if (is_over || lease.was_refused_somewhere()) {
+    } else if (is_over || was_refused_somewhere(lease.nodes())) {
         token.valid_until = (std::min)(token.valid_until, now);
     }
     token.valid_until = (std::max)(token.valid_until, lease.valid_until());

@@ -9,6 +9,8 @@
 #include <kunci/engine/protocol/acquire/acquire_verbs.hpp>
 #include <kunci/engine/protocol/acquire/fencing_claim.hpp>
 #include <kunci/engine/protocol/acquire/fencing_steps.hpp>
+#include <kunci/engine/protocol/acquire/queue/queue_commands.hpp>
+#include <kunci/engine/protocol/acquire/try_terms.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
@@ -26,7 +28,6 @@
 #include <kunci/impl/traces.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_functions.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -84,42 +85,16 @@ class Lease {
 
     // ---- operations of the owner ---------------------------------------------------------------------
 
-    /// Starts a try to acquire the lock. The try ends by `deadline`.
-    /// `last`: the lock is given up if the deadline passes without a reply. Then no other try may follow: the
-    /// connection may have sent the release (`Request::recall`), and a released token must never be used
-    /// again.
-    void begin(TimePoint deadline, bool last) {
+    /// Starts a try to acquire the lock.
+    void begin(TryTerms try_terms) {
         KUNCI_ASSERT(phase_ == Phase::idle || (phase_ == Phase::acquiring && try_state_ != Try::pending));
-        start_try(Phase::acquiring, deadline, last);
+        start_try(Phase::acquiring, std::move(try_terms));
+        terms_.hand_off |= try_.hands_over;
+        terms_.was_queued = try_.was_queued;
+        // The other nodes may end the try before a NOSCRIPT comes, and the reservation would then outlast the tenure. A
+        // reader awaits that node anyway.
+        if (try_.reserved_on && quorum_ && !is_shared()) nodes_[*try_.reserved_on].exchange.send_text();
         KUNCI_ASSERT(check_invariants());
-    }
-
-    /// Call before a try if the lock may be reserved for this lease. See `QueueEntry`.
-    void note_reservation() { verbs_.note_reservation(); }
-
-    /// Call before a try that has a reservation on `node`. In a Redlock, the other nodes may end the try before a
-    /// NOSCRIPT comes, and the reservation would then outlast the tenure. A reader awaits that node anyway.
-    void note_turn(NodeIndex node) {
-        KUNCI_ASSERT(node < nodes_.size());
-        if (quorum_ && !is_shared()) nodes_[node].exchange.send_text();
-    }
-
-    /// See `AcquireVerbs`.
-    void leave_gaps_to_others() { verbs_.leave_gaps_to_others(); }
-    void show_writer_intent() { verbs_.show_writer_intent(); }
-
-    /// Call when the wait has got a position in the queue. The release then hands over.
-    void note_queue() { terms_.hand_off = terms_.was_queued = true; }
-
-    /// Call when readers have refused a try. Only a position in the queue makes them leave the lock free for long.
-    void note_readers() { terms_.lacks_messages |= !terms_.hand_off && !quorum_; }
-    /// Call before a try of a shared lock.
-    void set_manner(Manner manner) { manner_ = manner; }
-
-    /// For the exceptions to the veto on a reader.
-    [[nodiscard]] QuorumVote& quorum_vote() {
-        KUNCI_ASSERT(tries_in_rounds());
-        return *quorum_;
     }
 
     /// Makes the next try use `token`. A Redlock then prefers a claim to SET, because the reply to a claim identifies
@@ -139,7 +114,7 @@ class Lease {
         KUNCI_ASSERT(phase_ == Phase::idle);
         remember(token, (TimePoint::max)());
         resume_until_ = token.knows_validity() ? token.valid_until : (TimePoint::max)();
-        start_try(Phase::resuming, (std::min)(deadline, resume_until_), false);
+        start_try(Phase::resuming, {.deadline = (std::min)(deadline, resume_until_)});
         KUNCI_ASSERT(check_invariants());
     }
 
@@ -306,33 +281,9 @@ class Lease {
         return algo::any_of(nodes_, [](const LeaseNode& node) { return node.key.release_pending(); });
     }
 
-    /// Whether the release has passed the lock on to the queue.
-    [[nodiscard]] bool has_handed_over() const {
-        return algo::any_of(nodes_,
-                            [](const LeaseNode& node) { return node.exchange.verdict().handed_over; });
-    }
-    /// The release of a Redlock ends with its quorum, often before the node of the queue has replied.
-    [[nodiscard]] bool may_have_handed_over() const {
-        return has_handed_over() || (quorum_ && terms_.was_queued);
-    }
-    /// Whether a node has refused a release that hands over, and then accepted a plain one.
-    [[nodiscard]] bool hand_over_is_forbidden() const {
-        return algo::any_of(nodes_, [](const LeaseNode& node) {
-            return node.hand_over == LeaseNode::HandOver::refused && node.exchange.is_definite();
-        });
-    }
-
     /// The nodes that have refused the last try, and those that have granted it.
     [[nodiscard]] kunci::detail::NodeSet refusing_nodes() const { return nodes_that(&LeaseNode::voted_no); }
     [[nodiscard]] kunci::detail::NodeSet granting_nodes() const { return nodes_that(&LeaseNode::voted_yes); }
-
-    /// Whether a quorum has refused the last try in favour of the token with this digest.
-    [[nodiscard]] bool quorum_is_held_by(std::int64_t holder) const {
-        const auto names_it = [&](const LeaseNode& node) {
-            return node.voted_no() && node.exchange.verdict().holder == holder;
-        };
-        return algo::count_if(nodes_, names_it) >= terms_.quorum();
-    }
 
     /// Whether the keys of a failed try are given back. `restart_with` then gives the next try a new token.
     [[nodiscard]] bool tries_in_rounds() const { return quorum_.has_value(); }
@@ -340,26 +291,6 @@ class Lease {
     [[nodiscard]] bool vote_was_split() const {
         return quorum_ && try_state_ == Try::refused && !quorum_->was_vetoed() &&
                protocol::vote_was_split(nodes_, terms_.quorum());
-    }
-    /// When the last try was sent to the node of the queue, if that node has given no vote.
-    [[nodiscard]] std::optional<TimePoint> failure_of_queue_node() const {
-        const LeaseNode& node = nodes_[terms_.queue_node];
-        const bool is_decided = try_state_ == Try::granted && terms_.heeds_queue();
-        if (!is_decided || node.voted_yes() || node.voted_no()) return std::nullopt;
-        return node.exchange.sent_at();
-    }
-
-    /// Whether any node refused the last operation, even if a quorum agreed.
-    [[nodiscard]] bool was_refused_somewhere() const {
-        return algo::any_of(nodes_,
-                            [](const LeaseNode& node) { return node.exchange.said(Verdict::Answer::no); });
-    }
-
-    /// Whether a plain SET was refused in the last try. That reply does not give the TTL of the holder's key.
-    [[nodiscard]] bool set_was_refused() const {
-        return algo::any_of(nodes_, [](const LeaseNode& node) {
-            return node.exchange.verb() == Verb::set && node.exchange.said(Verdict::Answer::no);
-        });
     }
 
     /// `LeaseTerms::unprobed`, without the nodes that have run a probe since.
@@ -377,6 +308,8 @@ class Lease {
     /// `LeaseTerms::time_of_day`, corrected by the replies of the nodes.
     [[nodiscard]] Duration time_of_day() const { return fencing_.time_of_day(); }
 
+    /// What each node has replied, and what is known of the key there.
+    [[nodiscard]] const LeaseNodes& nodes() const { return nodes_; }
     [[nodiscard]] const LockKey& key() const { return key_; }
     [[nodiscard]] std::string_view token() const { return token_.view(); }
     [[nodiscard]] const LeaseTerms& terms() const { return terms_; }
@@ -418,10 +351,7 @@ class Lease {
         return nodes_that(&LeaseNode::is_unreleased);
     }
     [[nodiscard]] bool may_lock_others_out() const { return vote().may_lock_others_out(nodes_); }
-    /// Whether it only takes a waiter out of the queue.
-    [[nodiscard]] bool is_of_waiter() const { return token().ends_with(scripts::waiter_suffix); }
-    /// The queue itself tells the next waiter that one has left.
-    [[nodiscard]] bool may_free_the_lock() const { return vote().may_free_the_lock() && !is_of_waiter(); }
+    [[nodiscard]] bool may_free_the_lock() const { return vote().may_free_the_lock(); }
 
     /// Whether the lease leaves work for the background. A release with an uncertain result is repeated: by
     /// the holder if it is there, otherwise in the background. After a certain result, the keys on the nodes
@@ -499,11 +429,10 @@ class Lease {
         }
     }
 
-    void start_try(Phase phase, TimePoint deadline, bool last) {
+    void start_try(Phase phase, TryTerms try_terms) {
         vote().begin(std::exchange(phase_, phase));
         try_state_ = Try::pending;
-        try_deadline_ = deadline;
-        last_ = last;
+        try_ = std::move(try_terms);
         fencing_.begin();
         fencing_steps_.begin();
         for (auto& node : nodes_) node.reopen((TimePoint::min)());
@@ -526,14 +455,14 @@ class Lease {
         const Verb verb = next_verb(index);
         if (terms_.fencing) fencing_.propose(now);
         // Allocate before changing the node's state. If that throws, the node is still due.
-        const auto make = [&] { return make_command(verb, node, now); };
+        const auto make = [&] { return make_command(verb, index, now); };
         std::optional<Request> request{std::in_place,
                                        index,
                                        id,
                                        verb,
                                        make,
                                        request_deadline(now),
-                                       last_ && phase_ == Phase::acquiring && verb != Verb::probe};
+                                       try_.is_last && phase_ == Phase::acquiring && verb != Verb::probe};
         if (verb == Verb::release) node.key.give_up_certainty();
         if (verb != Verb::probe) node.key.note_sent();
         if (phase_ == Phase::held && verb != Verb::refresh) node.count_claim();
@@ -555,7 +484,7 @@ class Lease {
         }
         node.exchange.came_from(index);
         node.note_doubt();
-        if (has_named_queue(node) && ReleasePlan::falls_back(node, now)) return nullptr;
+        if (falls_back(node, manner_of_claim(index), terms_, now)) return nullptr;
         const bool is_probe = node.exchange.verb() == Verb::probe;
         if (is_probe || !node.exchange.said(Verdict::Answer::yes)) verbs_.note(index, node.exchange);
         if (is_probe && go_on_after_probe(node, now)) return nullptr;
@@ -565,7 +494,7 @@ class Lease {
     /// Returns true if the node gets the acquire next. The reply to a probe is not a vote, except in a gap.
     [[nodiscard]] bool go_on_after_probe(LeaseNode& node, TimePoint now) {
         if (!node.exchange.is_definite()) return false;
-        if (verbs_.leaves_gaps() && node.exchange.verdict().handed_over) {
+        if (try_.leaves_gaps && node.exchange.verdict().handed_over) {
             node.exchange.overrule({.answer = Verdict::Answer::no, .code = Errc::lock_held});
             return false;
         }
@@ -629,7 +558,7 @@ class Lease {
 
     void settle_try(TimePoint now) {
         if (try_state_ != Try::pending) return;
-        const Try state = vote().result_of_try(nodes_, phase_, fencing_, now);
+        const Try state = vote().result_of_try(nodes_, phase_, try_, fencing_, now);
         if (state == Try::granted) {
             hold(now);
         } else if (state != Try::pending) {
@@ -700,15 +629,17 @@ class Lease {
 
     // ---- building requests ---------------------------------------------------------------------------
 
-    [[nodiscard]] Command make_command(Verb verb, const LeaseNode& node, TimePoint now) const {
+    [[nodiscard]] Command make_command(Verb verb, NodeIndex index, TimePoint now) const {
+        const LeaseNode& node = nodes_[index];
         const scripts::Form form = node.exchange.form();
         const LockCommands commands{key_.view(), token_.view()};
         switch (verb) {
             case Verb::claim:
                 if (is_shared())
-                    return commands.shared_claim(form, terms_.key_ttl(),
-                                                 {manner_on(node), terms_.fencing, verbs_.may_be_reserved(),
-                                                  !terms_.has_shared, terms_.fencing_retention});
+                    return commands.shared_claim(
+                        form, terms_.key_ttl(),
+                        {manner_of_claim(index), terms_.fencing, try_.may_be_reserved, !terms_.has_shared,
+                         terms_.fencing_retention});
                 return claims_are_fenced()
                            ? fencing_.command(commands, form, terms_, vote().fencing_tolerance())
                            : commands.claim(form, terms_.key_ttl());
@@ -716,10 +647,10 @@ class Lease {
                 return commands.refresh(form, terms_.key_ttl(), expected_end(node), terms_.has_one_ttl);
             case Verb::release:
                 if (const auto keep_for = release_.keep_for(now)) return commands.release(form, keep_for);
-                return hands_over(node) ? commands.hand_over(form, terms_.was_queued)
-                                        : commands.release(form, std::nullopt);
+                return hands_over(node, terms_) ? commands.hand_over(form, terms_.was_queued)
+                                                : commands.release(form, std::nullopt);
             case Verb::probe:
-                return commands.probe(hands_over(node));
+                return commands.probe(hands_over(node, terms_));
             case Verb::number:
                 return commands.next_number(form, terms_.key_ttl(), terms_.fencing_retention);
             case Verb::set:
@@ -731,24 +662,10 @@ class Lease {
     /// False if the number has a step of its own.
     [[nodiscard]] bool claims_are_fenced() const { return terms_.fencing && !fencing_steps_.are_needed(); }
 
-    [[nodiscard]] bool hands_over(const LeaseNode& node) const {
-        return terms_.hand_off && node.hand_over == LeaseNode::HandOver::possible;
-    }
-
-    /// A holder that restores its key goes before the queue. Only the node of the queue has gaps.
-    [[nodiscard]] Manner manner_on(const LeaseNode& node) const {
-        const bool heeds_queue = terms_.heeds_queue() && phase_ == Phase::acquiring &&
-                                 node.hand_over == LeaseNode::HandOver::possible &&
-                                 LockCommands::has_queue(key_.view());
-        if (!heeds_queue) return Manner::ignores_queue;
-        return &node == &nodes_[terms_.queue_node] ? manner_ : (std::min)(manner_, Manner::hurries);
-    }
-
-    /// Whether the node's last command has named keys of the queue.
-    [[nodiscard]] bool has_named_queue(const LeaseNode& node) const {
-        const Verb verb = node.exchange.verb();
-        if (verb == Verb::claim) return manner_on(node) != Manner::ignores_queue;
-        return (verb == Verb::release || verb == Verb::probe) && hands_over(node);
+    /// A holder that restores its key goes before the queue.
+    [[nodiscard]] Manner manner_of_claim(NodeIndex index) const {
+        if (phase_ != Phase::acquiring) return Manner::ignores_queue;
+        return manner_on(nodes_, index, key_.view(), terms_, try_);
     }
 
     /// When the key on this node should expire, as a time since 1970. A refresh may shorten the key only if
@@ -767,8 +684,9 @@ class Lease {
         if (is_held && key.is(KeyRecord::KeyState::ours)) return Verb::refresh;
         if (is_shared()) return Verb::claim;
         if (terms_.fencing)
-            return !is_held && verbs_.looks_for_gap(index) ? Verb::probe : fencing_steps_.next();
-        const Verb verb = verbs_.next(index, key, !is_held && !key.touched() && vote().has_first_token());
+            return !is_held && verbs_.looks_for_gap(index, try_) ? Verb::probe : fencing_steps_.next();
+        const Verb verb =
+            verbs_.next(index, key, try_, !is_held && !key.touched() && vote().has_first_token());
         return is_held && verb == Verb::probe ? Verb::claim : verb;
     }
 
@@ -778,7 +696,7 @@ class Lease {
         }
         return (std::min)(
             saturating_add(now, terms_.operation_timeout),
-            phase_ == Phase::releasing ? release_.ends_at(terms_.operation_timeout) : try_deadline_);
+            phase_ == Phase::releasing ? release_.ends_at(terms_.operation_timeout) : try_.deadline);
     }
 
     [[nodiscard]] bool check_invariants() const {
@@ -826,9 +744,7 @@ class Lease {
     Try try_state_ = Try::pending;
     // Invariant: has a result exactly if the phase is `over`.
     Release release_state_ = Release::pending;
-    TimePoint try_deadline_ = (TimePoint::max)();
-    Manner manner_ = Manner::tries;              // of the current try
-    bool last_ = false;                          // no other try follows this one
+    TryTerms try_;                               // of the current try, or else of the last one
     std::optional<Duration> usual_time_of_day_;  // see mend_clock_steps
     TimePoint resume_until_ = (TimePoint::max)();
     std::uint64_t last_id_ = 0;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/engine/protocol/acquire/fencing_claim.hpp>
+#include <kunci/engine/protocol/acquire/try_terms.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
@@ -30,7 +31,8 @@ class Vote {
 
     /// The result of the try, or `pending`. `phase`: acquiring or resuming. A grant gives `fencing` its token.
     [[nodiscard]] virtual LeaseTry result_of_try(LeaseNodes& nodes, LeasePhase /*phase*/,
-                                                 FencingClaim& fencing, TimePoint /*now*/) {
+                                                 const TryTerms& /*terms*/, FencingClaim& fencing,
+                                                 TimePoint /*now*/) {
         const LeaseNode& node = nodes.front();
         if (!node.answered()) return LeaseTry::pending;
         if (node.exchange.said(Verdict::Answer::no)) return LeaseTry::refused;

@@ -138,11 +138,11 @@ class Acquire final : protocol::Caller::Owner {
   private:
     /// What an acquire needs unless its shortcut succeeds.
     struct Machines {
-        explicit Machines(Acquire& task)
+        Machines(Acquire& task, protocol::Caller::History history)
             : tracked{task.pump_.track_thread(
                   task.key_.view().substr(task.client_.options.key_prefix.size()))},
               lease{LockKey{task.key_}, task.token_.view(), task.terms_, task.token_.seed(0)},
-              caller{task, lease, task.policy_, task.token_.seed(1), task.owed_on_},
+              caller{task, lease, task.policy_, task.token_.seed(1), std::move(history)},
               membership{task.visit_, task.key_.view(), caller, task.token_.seed(0)} {}
 
         const std::shared_ptr<void> tracked;
@@ -155,7 +155,6 @@ class Acquire final : protocol::Caller::Owner {
         std::string why_no_quorum;  // if it is not empty, even a grant does not count
         std::optional<protocol::TtlQuery> ttl_query;
         std::optional<protocol::Failure> failure;
-        bool shows_intent = false;  // see `protocol::RepeatedTries`
         bool has_told_of_waiting = false;
     };
     using State = protocol::Caller::State;
@@ -195,7 +194,7 @@ class Acquire final : protocol::Caller::Owner {
     /// Makes the machines, as if they had sent the command of the shortcut.
     void catch_up() {
         pump_.forget();
-        auto made = std::make_unique<Machines>(*this);
+        auto made = std::make_unique<Machines>(*this, protocol::Caller::History{.owed_on = owed_on_});
         protocol::catch_up(made->caller, shortcut_->sent_at(), &outcome_.get(), now());
         machines_ = std::move(made);  // only now, so that `give_back` starts over after an exception
         if (is_cancelled()) end_by(last_outcomes_by_);
@@ -205,13 +204,11 @@ class Acquire final : protocol::Caller::Owner {
 
     [[gnu::noinline]] void begin_wait() {
         client_.state.begin_acquire(terms_, !client_.nodes->why_no_quorum().empty(), policy_.started);
-        machines_ = std::make_unique<Machines>(*this);
-        machines_->shows_intent = client_.lines.repeated_tries().take_intent(key_, now());
-        if (machines_->shows_intent) machines_->lease.show_writer_intent();
-        if (terms_.heeds_queue() && machines_->lease.tries_in_rounds()) {
-            machines_->lease.quorum_vote().overlook(
-                client_.releaser().writers_on(terms_.queue_node, key_.view()));
-        }
+        protocol::Caller::History history{
+            .owed_on = owed_on_, .shows_intent = client_.lines.repeated_tries().take_intent(key_, now())};
+        if (terms_.heeds_queue() && terms_.nodes > 1)
+            history.own_orphans = client_.releaser().writers_on(terms_.queue_node, key_.view());
+        machines_ = std::make_unique<Machines>(*this, std::move(history));
     }
 
     /// Returns when to go on, or nothing once the wait has ended.
@@ -222,14 +219,18 @@ class Acquire final : protocol::Caller::Owner {
                 end_step(m);
             } else if (pump_.stop_requested()) {
                 end_by(now());  // a caller that blocks does not wait for the outcomes
-            } else if (caller.state() == State::standing ? stands(m) : m.follower ? follows(m) : sends(m)) {
+            } else if (attend(m)) {
                 return caller.wake_at();
             }
         }
         return is_cancelled() && awaits_last_outcomes() ? std::optional{last_outcomes_by_} : std::nullopt;
     }
 
-    // Each of the next three returns true if the caller has nothing more to do for now.
+    /// Does what is due in the caller's state. Like each of the next three, it returns true if nothing more is for now.
+    [[nodiscard]] bool attend(Machines& m) {
+        if (m.caller.state() == State::standing) return stands(m);
+        return m.follower ? follows(m) : sends(m);
+    }
 
     [[nodiscard]] bool sends(Machines& m) {
         pump_.send_due(m.caller);
@@ -308,8 +309,9 @@ class Acquire final : protocol::Caller::Owner {
     void end_wait(Machines& m) {
         pump_.conclude(m.caller);
         leave_line(m);
+        if (m.caller.has_waited()) client_.state.note_position_in_queue();
         client_.state.learn_from(m.lease);
-        if (m.caller.is_refused() && !m.shows_intent)
+        if (m.caller.is_refused() && !m.caller.shows_intent())
             client_.lines.repeated_tries().note_refusal(key_, now());
     }
 

@@ -4,6 +4,7 @@
 #include <kunci/detail/per_process.hpp>
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/engine/protocol/acquire/queue/channel.hpp>
+#include <kunci/engine/protocol/acquire/queue/queue_findings.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_news.hpp>
 #include <kunci/engine/protocol/acquire/queue/recent_queues.hpp>
 #include <kunci/engine/protocol/acquire/queue/repeated_tries.hpp>
@@ -222,9 +223,9 @@ class Lines {
 
     /// The same, if the release that `lease` has ended may have freed the lock.
     void note_release(const protocol::Lease& lease) {
-        if (lease.may_have_handed_over()) recent_.note(lease.key().view(), 0, clock_.now());
+        if (protocol::may_have_handed_over(lease)) recent_.note(lease.key().view(), 0, clock_.now());
         if (lease.release_state() != protocol::LeaseRelease::not_ours)
-            note_release(lease.key().view(), lease.has_handed_over());
+            note_release(lease.key().view(), protocol::has_handed_over(lease));
     }
 
     // ---- for the subscriber ------------------------------------------------------------------------------

@@ -19,7 +19,7 @@ const Outcome no_replicas = LeaseScript::error("NOREPLICAS Not enough good repli
 
 /// One try on one node. Returns how it has asked.
 Verb try_with(LeaseScript& script, const Outcome& outcome) {
-    script.lease.begin(script.now + 1s, false);
+    script.lease.begin({.deadline = script.now + 1s});
     const auto request = script.request();
     script.now = outcome.has_reply() ? script.now + 1ms : request.deadline;
     script.answer(request, outcome);
@@ -44,10 +44,10 @@ TEST(AcquireVerbs, claim_while_the_key_may_be_ours) {
 
 TEST(AcquireVerbs, remember_a_refusing_node_from_round_to_round) {
     LeaseScript s{{.nodes = 3}};
-    s.lease.begin(s.now + 1s, false);
+    s.lease.begin({.deadline = s.now + 1s});
     for (const auto& each : s.requests()) s.answer(each, each.node == 1 ? no_replicas : LeaseScript::taken());
     s.lease.restart_with("second");
-    s.lease.begin(s.now + 1s, false);
+    s.lease.begin({.deadline = s.now + 1s});
     const auto second = s.requests();
     ASSERT_EQ(second.size(), 3U);
     for (const auto& each : second) EXPECT_EQ(each.verb, each.node == 1 ? Verb::set : Verb::claim);
@@ -55,7 +55,7 @@ TEST(AcquireVerbs, remember_a_refusing_node_from_round_to_round) {
 
 TEST(AcquireVerbs, probe_before_the_first_set_with_a_token_that_holds_nothing) {
     LeaseScript s{{.unprobed = detail::NodeSet::all()}};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto probe = s.request();
     EXPECT_EQ(probe.command[4], "probe:token");
     EXPECT_FALSE(probe.recall);
@@ -84,14 +84,14 @@ TEST(AcquireVerbs, probe_without_an_answer_leaves_nothing_to_release) {
 
 TEST(AcquireVerbs, probe_that_is_answered_after_the_try_is_followed_by_nothing) {
     LeaseScript s{{.nodes = 3, .unprobed = detail::NodeSet::all()}};
-    s.lease.begin(s.now + 1s, false);
+    s.lease.begin({.deadline = s.now + 1s});
     const auto probes = s.requests();
     for (const std::size_t node : {0U, 1U}) s.answer(probes.at(node), LeaseScript::unreachable());
     s.wait_for_stragglers();
     ASSERT_EQ(s.lease.try_state(), LeaseTry::failed);
     s.answer(probes.at(2), LeaseScript::integer(0));
     EXPECT_TRUE(s.idle());
-    EXPECT_FALSE(s.lease.was_refused_somewhere());
+    EXPECT_FALSE(protocol::was_refused_somewhere(s.lease.nodes()));
 }
 
 }  // namespace

@@ -23,7 +23,7 @@ ClientState client_of(const Addresses& addresses) {
 /// Lets `client` learn from an acquire in which only the first nodes have replied to their probes.
 void probe(ClientState& client, std::size_t replies) {
     LeaseScript script{client.terms_of({})};
-    script.lease.begin(TimePoint::max(), false);
+    script.lease.begin({});
     for (const Request& request : script.requests()) {
         if (request.verb == Verb::probe && request.node < replies)
             script.answer(request, LeaseScript::integer(0));

@@ -52,7 +52,7 @@ std::vector<std::string> arguments_of(const Request& request) {
 
 TEST(FencingOnOneNode, takes_one_command_that_follows_the_servers_clock) {
     LeaseScript s{one_node};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const Request request = s.request();
     EXPECT_EQ(request.verb, Verb::claim);
     EXPECT_EQ(request.command[3], "lock:k");
@@ -65,7 +65,7 @@ TEST(FencingOnOneNode, takes_one_command_that_follows_the_servers_clock) {
 
 TEST(FencingOnOneNode, refresh_asks_for_no_number) {
     LeaseScript s{one_node};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     s.answer(s.request(), granted(7));
     s.now = s.lease.wake_at();
     const Request refresh = s.request();
@@ -83,7 +83,7 @@ TEST(FencingOnOneNode, lock_without_the_option_has_an_empty_token) {
 TEST(FencingOnOneNode, number_that_no_server_gives_is_no_grant) {
     for (const std::int64_t number : {std::int64_t{0}, std::int64_t{-5}, std::int64_t{1} << 53}) {
         LeaseScript s{one_node};
-        s.lease.begin(s.now + 1s, true);
+        s.lease.begin({.deadline = s.now + 1s, .is_last = true});
         s.answer(s.request(), granted(number));
         EXPECT_EQ(s.lease.try_state(), Try::failed) << number;
         EXPECT_TRUE(s.lease.may_hold_a_key());
@@ -93,7 +93,7 @@ TEST(FencingOnOneNode, number_that_no_server_gives_is_no_grant) {
 TEST(Fencing, grant_without_a_number_is_no_grant) {
     for (const LeaseTerms& terms : {one_node, five_with_fencing}) {
         LeaseScript s{terms};
-        s.lease.begin(s.now + 1s, true);
+        s.lease.begin({.deadline = s.now + 1s, .is_last = true});
         for (const Request& each : s.requests()) s.answer(each, LeaseScript::claimed());
         EXPECT_EQ(s.lease.try_state(), Try::failed) << terms.nodes;
         EXPECT_EQ(s.lease.verdict().code, kunci::Errc::misconfigured);
@@ -103,7 +103,7 @@ TEST(Fencing, grant_without_a_number_is_no_grant) {
 
 TEST(FencingOnOneNode, bad_counter_is_told_at_once_and_leaves_nothing_to_clean_up) {
     LeaseScript s{one_node};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     s.answer(s.request(), LeaseScript::error("ERR kunci: the fencing counter is no number"));
     EXPECT_EQ(s.lease.try_state(), Try::failed);
     EXPECT_EQ(s.lease.verdict().code, kunci::Errc::misconfigured);
@@ -115,7 +115,7 @@ TEST(FencingOnOneNode, bad_counter_is_told_at_once_and_leaves_nothing_to_clean_u
 /// Begins a try, in which the first nodes grant the lock with these numbers. Returns what all were asked.
 std::vector<Request> begin_with_numbers(LeaseScript& s, const std::vector<std::int64_t>& numbers,
                                         kunci::TimePoint deadline) {
-    s.lease.begin(deadline, true);
+    s.lease.begin({.deadline = deadline, .is_last = true});
     std::vector<Request> requests = s.requests();
     for (std::size_t i = 0; i < numbers.size(); ++i) s.answer(requests[i], granted(numbers[i]));
     return requests;
@@ -146,7 +146,7 @@ TEST(FencingOnFiveNodes, token_knows_of_a_second_claim_that_has_no_answer) {
 
 TEST(FencingOnFiveNodes, all_are_proposed_the_same_time_of_day) {
     LeaseScript s{five_with_fencing};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     std::vector<Request> requests;
     while (auto next = s.lease.next_request(s.now)) {
         requests.push_back(*std::move(next));
@@ -160,18 +160,18 @@ TEST(FencingOnFiveNodes, all_are_proposed_the_same_time_of_day) {
 
 TEST(FencingOnFiveNodes, next_proposal_goes_by_the_clock_of_the_nodes) {
     LeaseScript s{five_with_fencing};  // takes it for six o'clock
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     for (const Request& each : s.requests()) s.answer(each, granted(1, -2, 20h));
     EXPECT_EQ(s.lease.time_of_day(), 19h);
     LeaseScript next{{.nodes = 5, .ttl = 10s, .fencing = true, .time_of_day = s.lease.time_of_day()}};
     next.now += 1s;
-    next.lease.begin(next.now + 1s, true);
+    next.lease.begin({.deadline = next.now + 1s, .is_last = true});
     EXPECT_EQ(arguments_of(next.requests().front())[2], std::to_string((20h + 1s) / 1us));
 }
 
 TEST(FencingOnFiveNodes, three_that_agree_are_enough) {
     LeaseScript s{five_with_fencing};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto requests = s.requests();
     s.answer(requests[4], granted(20));
     s.answer(requests[0], granted(20));
@@ -202,7 +202,7 @@ TEST(FencingOnFiveNodes, those_with_a_lower_number_are_asked_to_accept_the_large
 
 TEST(FencingOnFiveNodes, second_round_waits_for_its_answers_only) {
     LeaseScript s{five_with_fencing};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto requests = s.requests();
     s.answer(requests[0], LeaseScript::claim_refused(1000));
     s.answer(requests[1], granted(20));
@@ -255,7 +255,7 @@ TEST(FencingOnFiveNodes, lock_is_not_granted_if_the_second_round_outlasts_the_le
 
 TEST(FencingOnFiveNodes, node_that_has_lost_the_lock_gets_the_token_with_it) {
     LeaseScript s{{.nodes = 3, .ttl = 10s, .fencing = true}};
-    s.lease.begin(s.now + 1s, true);
+    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     for (const Request& each : s.requests()) s.answer(each, granted(20));
     bool healed = false;
     while (!healed) {

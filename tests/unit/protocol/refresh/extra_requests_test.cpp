@@ -99,7 +99,7 @@ class EarlyClaim : public ::testing::Test {
   protected:
     /// The first two nodes grant the lock. Returns the request to the third.
     Request acquire_bare_quorum() {
-        s_.lease.begin(TimePoint::max(), false);
+        s_.lease.begin({});
         std::vector<Request> requests = s_.requests();
         s_.answer(requests[0], LeaseScript::ok());
         s_.answer(requests[1], LeaseScript::ok());
@@ -262,7 +262,7 @@ TEST_F(RestoredKey, counts_like_an_old_one_once_a_quorum_has_confirmed_after_it)
 
 TEST(LateKeys, do_not_vouch_for_each_other) {
     LeaseScript s{{.nodes = 5}};
-    s.lease.begin(TimePoint::max(), false);
+    s.lease.begin({});
     for (const Request& each : s.requests())
         s.answer(each, each.node < 3 ? LeaseScript::ok() : LeaseScript::taken());
     s.now = s.lease.wake_at();

@@ -35,7 +35,7 @@ Lease answered(Lease lease, const Replies& replies) {
 
 Lease tried(const Replies& replies, std::string_view key = "k", std::string_view token = "token") {
     Lease lease{LockKey{"lock:", key}, token, {.nodes = replies.size()}, 1};
-    lease.begin(origin, false);  // at its deadline, a request is not repeated
+    lease.begin({.deadline = origin});  // at its deadline, a request is not repeated
     return answered(std::move(lease), replies);
 }
 

@@ -20,7 +20,7 @@ using test::LeaseScript;
 /// A lease that was granted by the first nodes, and refused by the others.
 Lease with_keys(std::size_t keys, std::size_t nodes) {
     LeaseScript script{{.nodes = nodes}};
-    script.lease.begin(TimePoint::max(), false);
+    script.lease.begin({});
     for (const Request& request : script.requests())
         script.answer(request, request.node < keys ? LeaseScript::ok() : LeaseScript::taken());
     return script.lease;
@@ -29,7 +29,7 @@ Lease with_keys(std::size_t keys, std::size_t nodes) {
 /// A lease whose acquire may still arrive, so that its release has echoes.
 Lease in_doubt() {
     LeaseScript script;
-    script.lease.begin(TimePoint::max(), false);
+    script.lease.begin({});
     script.request();
     script.lease.forget_requests();
     return script.lease;

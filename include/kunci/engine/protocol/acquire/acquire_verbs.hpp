@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/engine/protocol/acquire/try_terms.hpp>
 #include <kunci/engine/protocol/node/exchange.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
@@ -24,33 +25,23 @@ class AcquireVerbs {
     explicit AcquireVerbs(kunci::detail::NodeSet unprobed) : unprobed_{unprobed} {}
 
     /// `first`: no round of this acquire has asked the node for the lock.
-    [[nodiscard]] Verb next(std::size_t node, const KeyRecord& key, bool first) const {
+    [[nodiscard]] Verb next(std::size_t node, const KeyRecord& key, const TryTerms& terms, bool first) const {
         if (key.may_exist()) return Verb::claim;
         if (unprobed_.has(node)) return Verb::probe;
-        return (first && !is_reserved_ && !shows_intent_) || refusing_.has(node) ? Verb::set : Verb::claim;
+        const bool needs_claim = !first || terms.may_be_reserved || terms.shows_intent || has_met_group_;
+        return needs_claim && !refusing_.has(node) ? Verb::claim : Verb::set;
     }
 
-    /// Call when the lock may be reserved for this waiter. SET would be refused then.
-    void note_reservation() { is_reserved_ = true; }
-    [[nodiscard]] bool may_be_reserved() const { return is_reserved_; }
-
-    /// Call if readers may hold the lock. A claim asks them for a gap, and SET would leave no trace.
-    void show_writer_intent() { shows_intent_ = true; }
-
-    /// Call if the caller can wait in the queue. A probe that finds a gap then counts as a refusal. Otherwise
-    /// short-lived processes that follow each other would take every gap.
-    void leave_gaps_to_others() { leaves_gaps_ = true; }
-    [[nodiscard]] bool leaves_gaps() const { return leaves_gaps_; }
     /// Whether a fenced acquire begins with a probe, too.
-    [[nodiscard]] bool looks_for_gap(std::size_t node) const {
-        return leaves_gaps_ && !is_reserved_ && unprobed_.has(node);
+    [[nodiscard]] bool looks_for_gap(std::size_t node, const TryTerms& terms) const {
+        return terms.leaves_gaps && !terms.may_be_reserved && unprobed_.has(node);
     }
 
     /// Records an outcome other than a grant.
     void note(std::size_t node, const Exchange& exchange) {
         if (exchange.verb() == Verb::probe) {
             if (exchange.is_definite()) unprobed_.remove(node);
-            if (exchange.verdict().holder == holder_of_other_type) show_writer_intent();
+            has_met_group_ |= exchange.verdict().holder == holder_of_other_type;
         } else if (exchange.is_definite()) {
             refusing_.remove(node);
         } else if (exchange.said(Verdict::Answer::failed) && exchange.verdict().in_reply) {
@@ -63,9 +54,7 @@ class AcquireVerbs {
   private:
     kunci::detail::NodeSet unprobed_;
     kunci::detail::NodeSet refusing_;
-    bool is_reserved_ = false;
-    bool shows_intent_ = false;
-    bool leaves_gaps_ = false;
+    bool has_met_group_ = false;  // by a probe; the writer then shows its intent
 };
 
 }  // namespace kunci::protocol

@@ -2,6 +2,7 @@
 
 #include <kunci/client_options.hpp>
 #include <kunci/detail/token_kind.hpp>
+#include <kunci/engine/protocol/acquire/queue/queue_findings.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/quorum/queue_node.hpp>
@@ -134,21 +135,25 @@ class ClientState {
         if (terms.heeds_queue()) terms.queue_node = static_cast<std::uint8_t>(queue_node_.at(now));
     }
 
+    /// Call before `learn_from`, if the wait has had a position in the queue. See `LeaseTerms::lacks_messages`.
+    void note_position_in_queue() {
+        if (lacks_messages_) hand_off_.store(true, std::memory_order_relaxed);
+    }
+
     /// Call when an acquire has ended.
     void learn_from(const Lease& lease) {
         if (!lease.terms().unprobed.empty()) note_unprobed(lease.unprobed());
         if (lease.terms().fencing) time_of_day_.store(lease.time_of_day(), std::memory_order_relaxed);
-        if (lacks_messages_ && lease.terms().was_queued) hand_off_.store(true, std::memory_order_relaxed);
         if (nodes_ == 1 && lease.is_shared() && lease.try_state() == LeaseTry::granted)
             has_shared_.store(true, std::memory_order_relaxed);
-        if (const auto at = lease.failure_of_queue_node())
+        if (const auto at = failure_of_queue_node(lease))
             queue_node_.note_failure(lease.terms().queue_node, *at);
         learn_from_release(lease);  // an acquire may have probed the release
     }
 
     /// Call when a release has ended. A client whose releases may not hand over stays out of the queue, too.
     void learn_from_release(const Lease& lease) {
-        if (lease.hand_over_is_forbidden()) do_without_queue();
+        if (hand_over_is_forbidden(lease)) do_without_queue();
     }
     /// Call when the server has refused a script of the queue.
     void do_without_queue() {

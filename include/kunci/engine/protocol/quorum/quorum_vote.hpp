@@ -2,6 +2,7 @@
 
 #include <kunci/detail/algo.hpp>
 #include <kunci/engine/protocol/acquire/fencing_claim.hpp>
+#include <kunci/engine/protocol/acquire/try_terms.hpp>
 #include <kunci/engine/protocol/node/exchange.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
@@ -26,7 +27,6 @@
 #include <optional>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 namespace kunci::protocol {
 
@@ -88,15 +88,6 @@ class QuorumVote final : public Vote {
         common_verdict_.reset();
     }
 
-    /// For the next try, with which the first waiter finds out whether the key on the queue's node is an orphan.
-    /// That node has no veto then. And the try waits longer for refusals, because a node that has not replied
-    /// would be owed a release.
-    void look_past_queue() { looks_past_queue_ = true; }
-
-    /// `digests`: of the tokens that this client has released, and that the queue's node may still have. They have no
-    /// veto, because a release returns with a quorum and may reach that node after the next try.
-    void overlook(std::vector<std::int64_t> digests) { own_orphans_ = std::move(digests); }
-
     /// Whether the last try was refused by a veto.
     [[nodiscard]] bool was_vetoed() const { return was_vetoed_; }
 
@@ -104,8 +95,8 @@ class QuorumVote final : public Vote {
         return certain_until(nodes, quorum_);
     }
 
-    [[nodiscard]] LeaseTry result_of_try(LeaseNodes& nodes, LeasePhase phase, FencingClaim& fencing,
-                                         TimePoint now) override {
+    [[nodiscard]] LeaseTry result_of_try(LeaseNodes& nodes, LeasePhase phase, const TryTerms& terms,
+                                         FencingClaim& fencing, TimePoint now) override {
         LeaseTry state = count_votes(nodes, quorum_);
         if (fencing_ && !agree_on_number(fencing, nodes, quorum_, state, now)) {
             stragglers_.forget();  // the second round needs its own time
@@ -114,15 +105,14 @@ class QuorumVote final : public Vote {
         const bool contended = phase == LeasePhase::acquiring &&
                                (state == LeaseTry::pending || state == LeaseTry::failed) &&
                                is_contended(nodes, quorum_);
-        was_vetoed_ = has_veto(nodes);
+        was_vetoed_ = has_veto(nodes, terms);
         if (contended || was_vetoed_) state = LeaseTry::refused;
         if (state == LeaseTry::pending) return state;
-        if (waits_for_stragglers(nodes, worth_of_stragglers(nodes, state, contended), now))
+        if (waits_for_stragglers(nodes, worth_of_stragglers(nodes, terms, state, contended), now))
             return LeaseTry::pending;
         stragglers_.note_end(contended);
         stragglers_.forget();
         first_contact_ = false;  // only the first try waits to identify the servers
-        looks_past_queue_ = false;
         return state;
     }
 
@@ -288,20 +278,21 @@ class QuorumVote final : public Vote {
     }
 
     /// Another node may have the queue by now, and then says that others wait.
-    [[nodiscard]] bool has_veto(const LeaseNodes& nodes) const {
-        if (!queue_node_ || looks_past_queue_) return false;
+    [[nodiscard]] bool has_veto(const LeaseNodes& nodes, const TryTerms& terms) const {
+        if (!queue_node_ || terms.looks_past_queue) return false;
         const auto has_waiters = [](const LeaseNode& node) {
             return node.voted_no() && node.exchange.verdict().others_wait;
         };
         const LeaseNode& node = nodes[*queue_node_];
-        const bool refuses = node.voted_no() && !algo::contains(own_orphans_, node.exchange.verdict().holder);
+        const bool refuses =
+            node.voted_no() && !algo::contains(terms.own_orphans, node.exchange.verdict().holder);
         return refuses || algo::any_of(nodes, has_waiters);
     }
 
     /// Why to wait for the remaining nodes. `state`: the result of the vote. `contended`: the nodes that have
     /// replied disagree, so no quorum has decided.
-    [[nodiscard]] Stragglers::Worth worth_of_stragglers(const LeaseNodes& nodes, LeaseTry state,
-                                                        bool contended) const {
+    [[nodiscard]] Stragglers::Worth worth_of_stragglers(const LeaseNodes& nodes, const TryTerms& terms,
+                                                        LeaseTry state, bool contended) const {
         if (contended) return Stragglers::Worth::votes;
         if (state == LeaseTry::failed) return Stragglers::Worth::reasons;
         if (state == LeaseTry::granted && queue_node_ && !nodes[*queue_node_].answered())
@@ -309,7 +300,7 @@ class QuorumVote final : public Vote {
         const auto may_grant = [](const LeaseNode& node) {
             return !node.answered() && node.exchange.is_acquire();
         };
-        if (looks_past_queue_ && state == LeaseTry::refused && algo::any_of(nodes, may_grant))
+        if (terms.looks_past_queue && state == LeaseTry::refused && algo::any_of(nodes, may_grant))
             return Stragglers::Worth::refusals;
         if (first_contact_) return Stragglers::Worth::identities;
         // A node that has granted the lock may have a second claim in flight, for the fencing token. Without
@@ -343,10 +334,8 @@ class QuorumVote final : public Vote {
     Stragglers stragglers_;
     std::shared_ptr<const Verdict> common_verdict_;
     std::optional<std::size_t> queue_node_;  // set if it has a veto
-    std::vector<std::int64_t> own_orphans_;
     bool fencing_;
     bool first_contact_;
-    bool looks_past_queue_ = false;
     bool was_vetoed_ = false;
     bool was_granted_ = true;  // false if the release began while acquiring
 };

@@ -111,6 +111,27 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
     return missing > nodes.size() - quorum ? LeaseRelease::not_ours : LeaseRelease::unknown;
 }
 
+/// Whether a quorum has refused the try in favour of the token with the digest `holder`.
+[[nodiscard]] inline bool quorum_is_held_by(const LeaseNodes& nodes, std::size_t quorum,
+                                            std::int64_t holder) {
+    const auto names_it = [&](const LeaseNode& node) {
+        return node.voted_no() && node.exchange.verdict().holder == holder;
+    };
+    return algo::count_if(nodes, names_it) >= quorum;
+}
+
+/// Whether any node has refused the last operation, even if a quorum agreed.
+[[nodiscard]] inline bool was_refused_somewhere(const LeaseNodes& nodes) {
+    return algo::any_of(nodes, [](const LeaseNode& node) { return node.exchange.said(Verdict::Answer::no); });
+}
+
+/// Whether a plain SET was refused in the last try. That reply does not give the TTL of the holder's key.
+[[nodiscard]] inline bool set_was_refused(const LeaseNodes& nodes) {
+    return algo::any_of(nodes, [](const LeaseNode& node) {
+        return node.exchange.verb() == Verb::set && node.exchange.said(Verdict::Answer::no);
+    });
+}
+
 /// Whether a refused round was a split vote: several clients tried at once, and none got a quorum. False if
 /// one holder has a quorum. Only replies to claims identify holders. Without such replies, the vote counts as
 /// split if any node granted the lock.

@@ -71,17 +71,6 @@ class ReleasePlan {
         node.progress = LeaseNode::Progress::answered;
     }
 
-    /// Call after the outcome of a command that has named keys of the queue. Returns true if it is repeated at once,
-    /// in its plain form. The user may lack the right to those keys, and must still be able to lock. And a lock
-    /// must not stay taken for as long as its slot is being moved.
-    [[nodiscard]] static bool falls_back(LeaseNode& node, TimePoint now) {
-        const Verdict& said = node.exchange.verdict();
-        if (!said.in_reply || !(said.permanent || said.is_slot_moving())) return false;
-        node.hand_over = said.permanent ? LeaseNode::HandOver::refused : LeaseNode::HandOver::slot_moving;
-        node.due = now;
-        return true;
-    }
-
     void note_answer(LeaseNode& node) const {
         if (node.exchange.said(Verdict::Answer::yes)) node.key.note_released();
         if (node.exchange.said(Verdict::Answer::no) && node.key.note_absent()) explain_absence(node);

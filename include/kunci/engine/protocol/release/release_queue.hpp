@@ -3,6 +3,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/engine/protocol/acquire/queue/queue_findings.hpp>
 #include <kunci/engine/protocol/client/send_window.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
@@ -183,7 +184,8 @@ class ReleaseQueue {
         // have released it.
         const bool released = verdict != nullptr && verdict->answer == Verdict::Answer::yes;
         const bool has_answer = !had_answer && lease.only_echoes();
-        const bool may_be_free = (released || has_answer) && lease.may_free_the_lock() && !is_stopping();
+        const bool may_be_free = (released || has_answer) && lease.may_free_the_lock() &&
+                                 !only_leaves_queue(lease) && !is_stopping();
         KUNCI_ASSERT(check_invariants());
         return {&lease, may_be_free, verdict != nullptr && !verdict->is_definite()};
     }

@@ -13,7 +13,7 @@
 namespace kunci::protocol {
 
 /// Finds the locks that a client asks for again and again. Such an acquire shows its writer intent now and
-/// then, because readers leave their gaps only for a writer that they know of. See `AcquireVerbs::show_writer_intent`. Thread-safe.
+/// then, because readers leave their gaps only for a writer that they know of. See `TryTerms::shows_intent`. Thread-safe.
 ///
 /// The memory is fixed, so several locks may hash to one note. Showing the intent frees that note for the next of them.
 class RepeatedTries {

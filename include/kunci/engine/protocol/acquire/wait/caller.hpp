@@ -6,8 +6,10 @@
 #include <kunci/detail/jitter.hpp>
 #include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
+#include <kunci/engine/protocol/acquire/queue/queue_findings.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_news.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_poll.hpp>
+#include <kunci/engine/protocol/acquire/try_terms.hpp>
 #include <kunci/engine/protocol/acquire/wait/next_step.hpp>
 #include <kunci/engine/protocol/acquire/wait/step.hpp>
 #include <kunci/engine/protocol/acquire/wait/times.hpp>
@@ -25,6 +27,7 @@
 #include <optional>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 namespace kunci::protocol {
 
@@ -65,15 +68,25 @@ class Caller {
         ~Owner() = default;
     };
 
-    /// `owed_on`: the nodes where the client's own keys may be in the way of the first try.
+    /// What the client knows of the lock when the call begins.
+    struct History {
+        /// The nodes where the client's own keys may be in the way of the first try.
+        kunci::detail::NodeSet owed_on = {};
+        /// See `TryTerms` for these two.
+        bool shows_intent = false;
+        std::vector<std::int64_t> own_orphans = {};
+    };
+
     /// REQUIRES: `lease` and `owner` outlive this.
-    Caller(Owner& owner, Lease& lease, RetryPolicy policy, std::uint64_t seed,
-           kunci::detail::NodeSet owed_on = {})
-        : owner_{owner}, lease_{lease}, policy_{policy}, jitter_{seed}, owed_on_{owed_on} {
+    Caller(Owner& owner, Lease& lease, RetryPolicy policy, std::uint64_t seed, History history)
+        : owner_{owner},
+          lease_{lease},
+          policy_{policy},
+          jitter_{seed},
+          history_{std::move(history)},
+          leaves_gaps_{terms().hand_off && !lease.tries_in_rounds() &&
+                       policy.wait_timeout >= 2 * RetryPolicy::shortest_first_try} {
         KUNCI_ASSERT(lease.phase() == LeasePhase::idle);
-        if (terms().hand_off && !lease.tries_in_rounds() &&
-            policy.wait_timeout >= 2 * RetryPolicy::shortest_first_try)
-            lease.leave_gaps_to_others();
     }
     Caller(const Caller&) = delete;
     Caller& operator=(const Caller&) = delete;
@@ -119,7 +132,7 @@ class Caller {
             if (!is_left_behind(*trouble_->silent_node)) trouble_.reset();
         }
         if (found() == LeaseTry::granted) return become(State::granted);
-        if (verdict().holder == holder_of_other_type && !lease_.is_shared()) lease_.note_readers();
+        has_met_readers_ |= verdict().holder == holder_of_other_type && !lease_.is_shared();
         split_pause_ =
             split_votes_.note(lease_.vote_was_split(), time_for_step(), policy_.retry_interval, jitter_);
         end_attempt();
@@ -140,7 +153,7 @@ class Caller {
         const bool is_in_own_way = split_pause_ && is_token_spent();
         const kunci::detail::NodeSet nodes =
             lease_.refusing_nodes() | (is_in_own_way ? lease_.granting_nodes() : kunci::detail::NodeSet{});
-        const bool was_in_own_way = is_refused && std::exchange(owed_on_, {}).meets(nodes);
+        const bool was_in_own_way = is_refused && std::exchange(history_.owed_on, {}).meets(nodes);
         // A line hears of each release, so its callers need not await the earlier ones.
         const bool follows = is_in_own_way || (was_in_own_way && policy_.once());
         if (is_token_spent() || lease_.tries_in_rounds() || has_token_of_entry())
@@ -221,7 +234,7 @@ class Caller {
     void note_queue(bool has_waited, const std::optional<QueueTrouble>& trouble, Duration usual_step) {
         KUNCI_ASSERT(state_ == State::polling);
         usual_step_ = usual_step;
-        if (has_waited) lease_.note_queue();
+        has_waited_ |= has_waited;
         if (poll_->reply) queue_answered_at_ = ended_at_;
         if (trouble) trouble_ = trouble;
         if (trouble_ && has_timed_out()) trouble_->silent_node = poll_->node;
@@ -235,12 +248,10 @@ class Caller {
     void begin_claim(Claim claim, const EntryLoan& loan, TimePoint now) {
         KUNCI_ASSERT(uses_token_of_entry(claim));
         claim_ = claim;
-        if (loan.has_waited) lease_.note_queue();
+        has_waited_ |= loan.has_waited;
+        has_borrowed_token_ = true;
         take_token(with_own_label(loan.token).view());
-        lease_.note_reservation();
-        if (claim == Claim::in_turn) lease_.note_turn(loan.node);
-        if (claim == Claim::past_orphan) lease_.quorum_vote().look_past_queue();
-        begin_try(now);
+        begin_try(now, claim == Claim::in_turn ? std::optional{loan.node} : std::nullopt);
     }
 
     /// Call after a step that has not got the lock. A temporary failure does not end the wait.
@@ -304,10 +315,17 @@ class Caller {
     [[nodiscard]] bool has_ended_step() const { return is_in_step() && !awaits_outcomes(); }
     /// Whether the wait has ended because the lock is taken.
     [[nodiscard]] bool is_refused() const { return state_ == State::given_up && report_.refused(); }
+    /// Whether it has had a position in the queue. See `QueueEntry::has_waited`.
+    [[nodiscard]] bool has_waited() const { return has_waited_; }
+    /// Whether its release will pass the lock on to the queue.
+    [[nodiscard]] bool hands_over() const { return terms().hand_off || has_waited_; }
     [[nodiscard]] bool may_queue() const {
-        return (terms().hand_off || terms().lacks_messages) && !lease_.hand_over_is_forbidden() &&
+        // Only a position in the queue makes readers leave the lock free for long.
+        const bool needs_position = terms().lacks_messages || (has_met_readers_ && terms().nodes == 1);
+        return (hands_over() || needs_position) && !hand_over_is_forbidden(lease_) &&
                LockCommands::has_queue(lease_.key().view());
     }
+    [[nodiscard]] bool shows_intent() const { return history_.shows_intent; }
     [[nodiscard]] const RetryPolicy& retry_policy() const { return policy_; }
     [[nodiscard]] const LeaseTerms& terms() const { return lease_.terms(); }
     /// The number of polls and tries: its own, and those of its line. A poll that goes on with a try counts once.
@@ -328,16 +346,29 @@ class Caller {
         began_at_ = now;
     }
 
-    void begin_try(TimePoint now) {
+    void begin_try(TimePoint now, std::optional<NodeIndex> reserved_on = std::nullopt) {
         poll_.reset();
         begin_step(State::trying, (Duration::max)(), now);
+        lease_.begin(terms_of_try(now, reserved_on));
+    }
+
+    [[nodiscard]] TryTerms terms_of_try(TimePoint now, std::optional<NodeIndex> reserved_on) const {
         const bool can_wait_for_gap =
             saturating_until(now, policy_.ends_at()) >= wait::time_for_gap(terms().limit);
-        lease_.set_manner(claim_ == Claim::shares_turn ? Manner::ignores_queue
+        return {.deadline = limit_.deadline,
+                .is_last = limit_.is_last,
+                .may_be_reserved = has_borrowed_token_,
+                .reserved_on = reserved_on,
+                .shows_intent = history_.shows_intent,
+                .leaves_gaps = leaves_gaps_,
+                .manner = claim_ == Claim::shares_turn ? Manner::ignores_queue
                           : policy_.once()             ? Manner::tries
                           : can_wait_for_gap           ? Manner::waits
-                                                       : Manner::hurries);
-        lease_.begin(limit_.deadline, limit_.is_last);
+                                                       : Manner::hurries,
+                .looks_past_queue = claim_ == Claim::past_orphan,
+                .own_orphans = history_.own_orphans,
+                .hands_over = has_waited_,
+                .was_queued = has_waited_};
     }
 
     [[nodiscard]] kunci::detail::SmallBytes<40> with_own_label(std::string_view token) const {
@@ -390,7 +421,11 @@ class Caller {
     Lease& lease_;
     const RetryPolicy policy_;
     kunci::detail::Jitter jitter_;
-    kunci::detail::NodeSet owed_on_;
+    History history_;
+    const bool leaves_gaps_;
+    bool has_waited_ = false;
+    bool has_borrowed_token_ = false;
+    bool has_met_readers_ = false;
     // Invariant: once the wait is over, the state stays. It is `granted` only if the lease is.
     // Invariant: a step belongs to an attempt, and has a `poll_` exactly if it is `polling`.
     State state_ = State::resting;

@@ -18,6 +18,7 @@
 #include <kunci/engine/protocol/acquire/wait/step.hpp>
 #include <kunci/engine/protocol/acquire/wait/times.hpp>
 #include <kunci/engine/protocol/quorum/quorum_wait.hpp>
+#include <kunci/engine/protocol/quorum/votes.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -262,7 +263,7 @@ class Line {
         const bool is_routine = !entry_.has_turn() && (!permits_.any() || state_ == State::claiming);
         if (caller.attempts() != 0 && !caller.owner().may_send(is_routine)) return;  // its pump wakes it
         // It joins the queue even before it has subscribed. A crowd that tried instead would keep the server busy.
-        if (is_taken() && !permits_.any() && caller.terms().hand_off) entry_.poller.note_queue();
+        if (is_taken() && !permits_.any() && caller.hands_over()) entry_.poller.note_queue();
         const bool polls = is_poll_next(caller, now);
         caller.owner().trace_step(polls ? "polls" : "claims", reason);
         own_gaps_.note_step(now);
@@ -415,15 +416,16 @@ class Line {
                 return member.caller.try_again(now + *pause);
             joins_queue = false;  // or the waiters would pass such a turn around as fast as they can
         } else if (step.claim == Claim::past_orphan) {
-            quorum_.note_try(step.lease.quorum_is_held_by(quorum_.holder()), step.is_token_spent,
-                             entry_.pace.holder_notifies, now);
+            const bool has_quorum =
+                quorum_is_held_by(step.lease.nodes(), step.lease.terms().quorum(), quorum_.holder());
+            quorum_.note_try(has_quorum, step.is_token_spent, entry_.pace.holder_notifies, now);
             joins_queue = step.is_token_spent;
         }
         end_step(member, step.is_token_spent);
         plan_.plan(joins_queue && can_poll(member.caller) ? Reason::refused : Reason::pace, now);
         if (step.split_pause) plan_.plan_at({now + *step.split_pause, Reason::split_vote});
         // A refused SET does not say when the holder's key expires, and neither does a probe.
-        if (!step.verdict.holder_ttl && (result_.count() == 1 || step.lease.set_was_refused()))
+        if (!step.verdict.holder_ttl && (result_.count() == 1 || set_was_refused(step.lease.nodes())))
             plan_.plan(Reason::holder_ttl_unknown, now);
     }
 

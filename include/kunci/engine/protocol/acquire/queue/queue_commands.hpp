@@ -1,0 +1,46 @@
+#pragma once
+
+#include <kunci/engine/protocol/acquire/try_terms.hpp>
+#include <kunci/engine/protocol/node/lease_node.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <string_view>
+
+// Decides which commands of a lease name the keys of the queue. Each such command has a plain form, which is as safe.
+
+namespace kunci::protocol {
+
+/// Whether the release on `node` passes the lock on to the first waiter.
+[[nodiscard]] inline bool hands_over(const LeaseNode& node, const LeaseTerms& terms) {
+    return terms.hand_off && node.hand_over == LeaseNode::HandOver::possible;
+}
+
+/// How a try for a shared lock treats the queue on the node at `index`. Only the node of the queue has gaps.
+[[nodiscard]] inline Manner manner_on(const LeaseNodes& nodes, NodeIndex index, std::string_view key,
+                                      const LeaseTerms& terms, const TryTerms& try_terms) {
+    const bool heeds_queue =
+        terms.heeds_queue() && hands_over(nodes[index], terms) && LockCommands::has_queue(key);
+    if (!heeds_queue) return Manner::ignores_queue;
+    return index == terms.queue_node ? try_terms.manner : (std::min)(try_terms.manner, Manner::hurries);
+}
+
+/// Call after the outcome of each command. `manner`: of the node's claims. Returns true if the command has named keys of
+/// the queue, and is repeated at once in its plain form. The user may lack the right to those keys, and must still be able
+/// to lock. And a lock must not stay taken for as long as its slot is being moved.
+[[nodiscard]] inline bool falls_back(LeaseNode& node, Manner manner, const LeaseTerms& terms, TimePoint now) {
+    const Verb verb = node.exchange.verb();
+    const bool is_release = verb == Verb::release || verb == Verb::probe;
+    const bool has_named_queue =
+        verb == Verb::claim ? manner != Manner::ignores_queue : is_release && hands_over(node, terms);
+    const Verdict& said = node.exchange.verdict();
+    if (!has_named_queue || !said.in_reply || !(said.permanent || said.is_slot_moving())) return false;
+    node.hand_over = said.permanent ? LeaseNode::HandOver::refused : LeaseNode::HandOver::slot_moving;
+    node.due = now;
+    return true;
+}
+
+}  // namespace kunci::protocol
