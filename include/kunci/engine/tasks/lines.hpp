@@ -3,13 +3,13 @@
 #include <kunci/clock.hpp>
 #include <kunci/detail/per_process.hpp>
 #include <kunci/detail/random_bytes.hpp>
+#include <kunci/engine/protocol/acquire/gaps/gap_clocks.hpp>
+#include <kunci/engine/protocol/acquire/gaps/repeated_tries.hpp>
 #include <kunci/engine/protocol/acquire/queue/channel.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_findings.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_news.hpp>
 #include <kunci/engine/protocol/acquire/queue/recent_queues.hpp>
-#include <kunci/engine/protocol/acquire/queue/repeated_tries.hpp>
 #include <kunci/engine/protocol/acquire/wait/caller.hpp>
-#include <kunci/engine/protocol/acquire/wait/gap_clocks.hpp>
 #include <kunci/engine/protocol/acquire/wait/line.hpp>
 #include <kunci/engine/protocol/acquire/wait/line_member.hpp>
 #include <kunci/engine/protocol/lease.hpp>
@@ -150,11 +150,11 @@ class Lines {
         /// Makes the line if necessary. No other thread finds an empty one, even after an exception.
         void with_line(Table& table, const auto& act) {
             if (!member_.is_in_line()) {
-                const auto gap_due_at =
-                    name_.second == 1 ? lines_.gap_clocks_.take(name_.first) : std::nullopt;
+                const protocol::OwnGaps own_gaps =
+                    name_.second == 1 ? lines_.gap_clocks_.take(name_.first) : protocol::OwnGaps{};
                 line_ = &table.of_name
                              .try_emplace({std::string{name_.first}, name_.second}, table.news(),
-                                          member_.caller.terms(), seed_, gap_due_at)
+                                          member_.caller.terms(), seed_, own_gaps)
                              .first->second;
                 table_ = &table;
                 lines_.size_ = table.of_name.size();
@@ -173,8 +173,7 @@ class Lines {
             if (!line_->empty()) return;
             if (line_->entry().ticket != 0) lines_.recent_.note(name_.first, line_->entry().ticket, now);
             const bool is_granted = member_.caller.state() == protocol::Caller::State::granted;
-            if (const auto due_at = line_->gap_due_at(); due_at && is_granted)
-                lines_.gap_clocks_.keep(name_.first, *due_at);
+            if (is_granted) lines_.gap_clocks_.keep(name_.first, line_->own_gaps());
             table_->of_name.erase(table_->of_name.find(name_));
             lines_.size_ = table_->of_name.size();
         }

@@ -6,6 +6,7 @@
 #include <kunci/detail/jitter.hpp>
 #include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
+#include <kunci/engine/protocol/acquire/gaps/gap_rules.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_findings.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_news.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_poll.hpp>
@@ -84,8 +85,7 @@ class Caller {
           policy_{policy},
           jitter_{seed},
           history_{std::move(history)},
-          leaves_gaps_{terms().hand_off && !lease.tries_in_rounds() &&
-                       policy.wait_timeout >= 2 * RetryPolicy::shortest_first_try} {
+          leaves_gaps_{gaps::leaves_gaps(policy, terms())} {
         KUNCI_ASSERT(lease.phase() == LeasePhase::idle);
     }
     Caller(const Caller&) = delete;
@@ -353,18 +353,14 @@ class Caller {
     }
 
     [[nodiscard]] TryTerms terms_of_try(TimePoint now, std::optional<NodeIndex> reserved_on) const {
-        const bool can_wait_for_gap =
-            saturating_until(now, policy_.ends_at()) >= wait::time_for_gap(terms().limit);
+        const bool shares_turn = claim_ == Claim::shares_turn;
         return {.deadline = limit_.deadline,
                 .is_last = limit_.is_last,
                 .may_be_reserved = has_borrowed_token_,
                 .reserved_on = reserved_on,
                 .shows_intent = history_.shows_intent,
                 .leaves_gaps = leaves_gaps_,
-                .manner = claim_ == Claim::shares_turn ? Manner::ignores_queue
-                          : policy_.once()             ? Manner::tries
-                          : can_wait_for_gap           ? Manner::waits
-                                                       : Manner::hurries,
+                .manner = shares_turn ? Manner::ignores_queue : gaps::manner_of(policy_, terms().limit, now),
                 .looks_past_queue = claim_ == Claim::past_orphan,
                 .own_orphans = history_.own_orphans,
                 .hands_over = has_waited_,

@@ -2,6 +2,8 @@
 
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/token_kind.hpp>
+#include <kunci/engine/protocol/acquire/gaps/gap_rules.hpp>
+#include <kunci/engine/protocol/acquire/gaps/own_gaps.hpp>
 #include <kunci/engine/protocol/acquire/queue/channel.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_entry.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_news.hpp>
@@ -13,7 +15,6 @@
 #include <kunci/engine/protocol/acquire/wait/line_member.hpp>
 #include <kunci/engine/protocol/acquire/wait/line_result.hpp>
 #include <kunci/engine/protocol/acquire/wait/next_step.hpp>
-#include <kunci/engine/protocol/acquire/wait/own_gaps.hpp>
 #include <kunci/engine/protocol/acquire/wait/poll_plan.hpp>
 #include <kunci/engine/protocol/acquire/wait/step.hpp>
 #include <kunci/engine/protocol/acquire/wait/times.hpp>
@@ -37,20 +38,20 @@ namespace kunci::protocol {
 /// pays for the length of the line.
 class Line {
   public:
-    /// `terms`: of any caller. `news` must outlive the line. `gap_due_at`: see `GapClocks`.
+    /// `terms`: of any caller. `news` must outlive the line. `own_gaps`: see `GapClocks`.
     Line(const QueueNews& news, const LeaseTerms& terms, std::uint64_t seed,
-         std::optional<TimePoint> gap_due_at = std::nullopt)
+         const OwnGaps& own_gaps = OwnGaps{})
         : news_{news},
           limit_{terms.limit},
           quorum_{terms},
           plan_{{entry_, quorum_, order_, result_, step_time_}, seed},
-          own_gaps_{gap_due_at} {}
+          own_gaps_{own_gaps} {}
     Line(const Line&) = delete;
     Line& operator=(const Line&) = delete;
 
     [[nodiscard]] bool empty() const { return order_.empty(); }
     [[nodiscard]] const QueueEntry& entry() const { return entry_; }
-    [[nodiscard]] std::optional<TimePoint> gap_due_at() const { return own_gaps_.due_at(); }
+    [[nodiscard]] const OwnGaps& own_gaps() const { return own_gaps_; }
     /// Whether the lock is thought to be taken, also by a former member. A line without any result was made for a
     /// `RecentQueue`.
     [[nodiscard]] bool is_taken() const {
@@ -83,7 +84,7 @@ class Line {
         if (!empty() && !goes_first && wait::tries_first(policy, limit_)) return;
         if (recent) {
             entry_.poller.note_queue();
-            if (empty() && wait::needs_gap(policy, limit_, recent->away_for)) permits_.set(1);
+            if (empty() && gaps::needs_gap(policy, limit_, recent->away_for)) permits_.set(1);
         }
         join(member, goes_first, now);
         stand(member);

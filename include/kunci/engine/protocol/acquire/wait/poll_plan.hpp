@@ -60,12 +60,9 @@ class PollPlan {
             case Reason::subscription_lost:
             case Reason::holder_ttl_unknown:
                 return plan_at({soon_after(now), reason});
-            case Reason::own_grant:  // counts from a round trip later, when a release could have ended
-                plan_at({soon_after(now + line_.step_time.typical() / 2), reason});
-                return plan_expiry(line_.result.report().verdict(), now);
+            case Reason::own_grant:
             case Reason::own_gap_missed:
-                // Any release that a poll for `own_grant` could cross has ended by then.
-                plan_at({soon_after(now + wait::moment + 2 * line_.step_time.typical()), reason});
+                plan_at({soon_after(now + pause_after_grant(reason)), reason});
                 return plan_expiry(line_.result.report().verdict(), now);
             case Reason::near_front:
                 return plan_at({wait::after(now, QueuePace::longest_pause_near_front, jitter_), reason});
@@ -107,6 +104,13 @@ class PollPlan {
     /// That is 25 to 50 ms later, by default.
     [[nodiscard]] TimePoint soon_after(TimePoint start) {
         return wait::after(start, (std::min)(retry_interval(), wait::moment), jitter_);
+    }
+
+    /// After a round trip, a release could have ended. After the longer pause, so has any release that a poll after the
+    /// shorter pause could cross.
+    [[nodiscard]] Duration pause_after_grant(Reason reason) const {
+        const Duration step = line_.step_time.typical();
+        return reason == Reason::own_gap_missed ? wait::moment + 2 * step : step / 2;
     }
 
     [[nodiscard]] bool will_be_notified() const {

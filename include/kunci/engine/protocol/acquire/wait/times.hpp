@@ -1,10 +1,8 @@
 #pragma once
 
 #include <kunci/detail/jitter.hpp>
-#include <kunci/detail/token_kind.hpp>
+#include <kunci/engine/protocol/acquire/gaps/gap_rules.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
-#include <kunci/scripts/group_functions.hpp>
-#include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -21,31 +19,11 @@ inline constexpr Duration moment = std::chrono::milliseconds{50};
 /// The longest pause after a failure, which does not show when the lock becomes free.
 inline constexpr Duration longest_rest = std::chrono::seconds{1};
 
-/// A gap must not make a wait for a shared lock fail. So that needs the time in which its group lets nobody in, and a
-/// third more.
-[[nodiscard]] inline Duration time_for_gap(std::int64_t limit) {
-    constexpr std::int64_t of_readers = scripts::constant(scripts::closing_functions, "READERS_EMPTY_MS");
-    constexpr std::int64_t of_semaphore = scripts::constant(scripts::closing_functions, "PLACES_EMPTY_MS") +
-                                          scripts::constant(scripts::closing_functions, "RARE_GAP_MS");
-    return std::chrono::milliseconds{(limit == kunci::detail::no_limit ? of_readers : of_semaphore) * 4 / 3};
-}
-
-[[nodiscard]] inline bool must_pass_gap(const RetryPolicy& policy, std::int64_t limit) {
-    return limit > 1 && policy.wait_timeout < time_for_gap(limit);
-}
-
 /// Whether a wait is too short to stand behind others without a try: their next poll may come too late, or they may
 /// wait only for a gap.
 [[nodiscard]] inline bool tries_first(const RetryPolicy& policy, std::int64_t limit) {
     return (policy.wait_timeout - RetryPolicy::shortest_first_try) / 2 < policy.retry_interval ||
-           must_pass_gap(policy, limit);
-}
-
-/// Whether a wait begins with a try, though its client has left the queue only `away_for` ago. Brief waits with pauses
-/// between them miss most of their turns, so they need the gaps.
-[[nodiscard]] inline bool needs_gap(const RetryPolicy& policy, std::int64_t limit, Duration away_for) {
-    if (limit > 1) return must_pass_gap(policy, limit);
-    return policy.wait_timeout <= (std::min)(RetryPolicy::shortest_first_try, 4 * away_for);
+           gaps::must_pass_gap(policy, limit);
 }
 
 /// Returns the end of a pause of at most `longest`. The jitter keeps clients out of step.

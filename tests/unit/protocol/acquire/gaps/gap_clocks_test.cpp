@@ -1,4 +1,4 @@
-#include <kunci/engine/protocol/acquire/wait/gap_clocks.hpp>
+#include <kunci/engine/protocol/acquire/gaps/gap_clocks.hpp>
 
 #include <gtest/gtest.h>
 
@@ -14,27 +14,27 @@ constexpr TimePoint due{1h};
 
 TEST(GapClocks, give_a_clock_to_one_line_of_its_lock) {
     GapClocks clocks;
-    clocks.keep("a", due - 1s);
-    clocks.keep("a", due);
-    EXPECT_EQ(clocks.take("a"), due);
-    EXPECT_EQ(clocks.take("a"), std::nullopt);
+    clocks.keep("a", OwnGaps{due - 1s});
+    clocks.keep("a", OwnGaps{due});
+    EXPECT_EQ(clocks.take("a").due_at(), due);
+    EXPECT_EQ(clocks.take("a").due_at(), std::nullopt);
 }
 
 TEST(GapClocks, keep_a_clock_through_the_releases_of_other_locks) {
     GapClocks clocks;
-    clocks.keep("a", due);
+    clocks.keep("a", OwnGaps{due});
     for (int i = 0; i < 1000; ++i) clocks.forget(std::to_string(i));
-    EXPECT_EQ(clocks.take("a"), due);
+    EXPECT_EQ(clocks.take("a").due_at(), due);
 }
 
 TEST(GapClocks, never_give_a_lock_the_clock_of_another) {
     GapClocks clocks;
-    for (int i = 0; i < 1000; ++i) clocks.keep(std::to_string(i), due + i * 1ms);
+    for (int i = 0; i < 1000; ++i) clocks.keep(std::to_string(i), OwnGaps{due + i * 1ms});
     for (int i = 0; i < 999; ++i) {
         const TimePoint own = due + i * 1ms;
-        EXPECT_EQ(clocks.take(std::to_string(i)).value_or(own), own);
+        EXPECT_EQ(clocks.take(std::to_string(i)).due_at().value_or(own), own);
     }
-    EXPECT_EQ(clocks.take("999"), due + 999ms);
+    EXPECT_EQ(clocks.take("999").due_at(), due + 999ms);
 }
 
 }  // namespace kunci::protocol::gap_clocks_test

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/engine/protocol/acquire/gaps/own_gaps.hpp>
 #include <kunci/time.hpp>
 
 #include <array>
@@ -18,21 +19,23 @@ namespace kunci::protocol {
 /// costs a later line a needless gap.
 class GapClocks {
   public:
-    void keep(std::string_view key, TimePoint due_at) noexcept {
+    void keep(std::string_view key, const OwnGaps& gaps) noexcept {
+        const std::optional<TimePoint> due_at = gaps.due_at();
+        if (!due_at) return;
         const std::size_t hash = hash_of(key);
         Slot& slot = slots_[hash % slots_.size()];
-        slot.due_at = due_at;
+        slot.due_at = *due_at;
         if (slot.hash.exchange(hash) == unused) ++used_;
     }
 
-    /// Returns what was kept, once. Costs one atomic load if nothing is kept for any lock.
-    [[nodiscard]] std::optional<TimePoint> take(std::string_view key) noexcept {
-        if (used_ == 0) return std::nullopt;
+    /// Returns the gaps for a new line: with the clock that was kept, once. Costs one atomic load if nothing is kept for any lock.
+    [[nodiscard]] OwnGaps take(std::string_view key) noexcept {
+        if (used_ == 0) return OwnGaps{};
         std::size_t hash = hash_of(key);
         Slot& slot = slots_[hash % slots_.size()];
-        if (!slot.hash.compare_exchange_strong(hash, unused)) return std::nullopt;
+        if (!slot.hash.compare_exchange_strong(hash, unused)) return OwnGaps{};
         --used_;
-        return slot.due_at.load();
+        return OwnGaps{slot.due_at.load()};
     }
 
     void forget(std::string_view key) noexcept { static_cast<void>(take(key)); }

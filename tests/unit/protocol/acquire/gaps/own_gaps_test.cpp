@@ -1,4 +1,4 @@
-#include <kunci/engine/protocol/acquire/wait/own_gaps.hpp>
+#include <kunci/engine/protocol/acquire/gaps/own_gaps.hpp>
 
 #include <gtest/gtest.h>
 
