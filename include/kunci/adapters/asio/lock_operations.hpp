@@ -235,8 +235,7 @@ class BasicAsyncLockOperations {
     /// optional one. A cancellation ends it at once, and so does a `shutdown()` that begins meanwhile.
     template <typename Token = Throwing>
     auto holders(std::string_view key, Token&& token = {}) {
-        validate(key, {});
-        asio_detail::ReadHolders operation{std::string{key}};
+        asio_detail::ReadHolders operation = asio_detail::checked_read_of_holders(client_->engine(), key);
         if constexpr (asio_detail::throws<Token>) {
             return asio_detail::unwrap<Net, LockHolders>(launch(std::move(operation), token));
         } else {

@@ -170,8 +170,7 @@ class CallbackLockClient {
     template <typename... Last>
     auto holders(std::string_view key, Last&&... last) {
         const auto make = [&](const Engine& engine) {
-            engine.validate(key, {});
-            return asio_detail::ReadHolders{std::string{key}};
+            return asio_detail::checked_read_of_holders(engine, key);
         };
         return callback_detail::launch<LockHolders>(callback_detail::make_request(owner_, make),
                                                     std::forward<Last>(last)...);

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/engine/asio/client.hpp>
+#include <kunci/engine/asio/operations.hpp>
 #include <kunci/engine/asio/pending_handler.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/errc.hpp>
@@ -85,7 +86,7 @@ class Call final : public detail::AsyncCall,
     }
 
     Call(Handle client, Operation operation, Handler handler, Finish finish, bool throws)
-        : AsyncCall{throws},
+        : AsyncCall{throws, Operation::is_acquire},
           client_{std::move(client)},
           operation_{std::move(operation)},
           handler_{std::move(handler), client_->executor()},
@@ -115,8 +116,6 @@ class Call final : public detail::AsyncCall,
         return arguments;
     }
 
-    [[nodiscard]] bool has_grant() const { return Operation::is_acquire && (tenure || token); }
-
     Handle client_;
     Operation operation_;
     PendingHandler<Net, Handler> handler_;
@@ -142,9 +141,7 @@ template <typename Net, typename Start>
 inline void refuse(detail::AsyncCall& call, const Host& client) {
     call.error = make_error_code(client.is_inherited() ? Errc::misconfigured : Errc::cancelled);
     if (!client.is_inherited()) return;
-    call.exception = std::make_exception_ptr(
-        Error{Errc::misconfigured,
-              "kunci: a forked child cannot use its parent's asynchronous client; make a new one"});
+    call.exception = std::make_exception_ptr(error_of_forked_child("asynchronous"));
 }
 
 /// Starts a release as a cancelled one, so that the client finishes it alone.

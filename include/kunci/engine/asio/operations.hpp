@@ -3,6 +3,8 @@
 #include <kunci/async_lock_options.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/interface/several_keys.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/error.hpp>
 #include <kunci/lock_holders.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
@@ -126,6 +128,19 @@ struct ReadHolders {
 
     std::string key;
 };
+
+/// Throws `std::invalid_argument` if the key is invalid.
+[[nodiscard]] inline ReadHolders checked_read_of_holders(const detail::AsyncEngine& engine,
+                                                         std::string_view key) {
+    engine.validate(key, {});
+    return {std::string{key}};
+}
+
+/// Of any call on a client that a forked child has inherited. `kind`: of that client.
+[[nodiscard]] inline Error error_of_forked_child(const std::string& kind) {
+    return {Errc::misconfigured,
+            "kunci: a forked child cannot use its parent's " + kind + " client; make a new one"};
+}
 
 /// Releases a token, or refreshes it if `ttl` is set.
 class UseToken {

@@ -2,6 +2,7 @@
 
 #include <kunci/adapters/callback/error.hpp>
 #include <kunci/detail/printable.hpp>
+#include <kunci/engine/asio/operations.hpp>
 #include <kunci/engine/callback/dispatcher.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/errc.hpp>
@@ -123,8 +124,7 @@ template <typename Operation>
 template <typename Operation>
 [[nodiscard]] CallbackError error_without_threads() {
     if (Operation::is_of_guard) return {};
-    const Error error{Errc::misconfigured,
-                      "kunci: a forked child cannot use its parent's callback client; make a new one"};
+    const Error error = asio_detail::error_of_forked_child("callback");
     return {error.code(), std::make_exception_ptr(error)};
 }
 

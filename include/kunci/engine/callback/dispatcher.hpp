@@ -47,7 +47,7 @@ enum class Start : std::uint8_t {
 class PendingCall : public detail::AsyncCall {
   protected:
     /// `is_acquire`: the call is neither a release nor a refresh. So a tenure or token in it is a grant.
-    explicit PendingCall(bool is_acquire) : AsyncCall{true}, is_acquire_{is_acquire} {}
+    explicit PendingCall(bool is_acquire) : AsyncCall{true, is_acquire} {}
 
     std::optional<Canceller> canceller_;  ///< The first that has tried. The result may have come before it.
 
@@ -62,15 +62,12 @@ class PendingCall : public detail::AsyncCall {
         done,
     };
 
-    [[nodiscard]] bool has_grant() const { return is_acquire_ && (tenure || token); }
-
     virtual void start(detail::AsyncEngine& engine, const std::shared_ptr<detail::AsyncCall>& self) = 0;
     /// Runs the callback, and destroys it. `owner` is for a guard, and is null if there is none.
     virtual void invoke(Handle owner) = 0;
     /// Only destroys the callback.
     virtual void forget() noexcept = 0;
 
-    const bool is_acquire_;
     bool is_late_ = false;          // it has started while a destructor was waiting for the callbacks
     Stage stage_ = Stage::created;  // guarded by the dispatcher's mutex
     std::list<std::shared_ptr<PendingCall>>::iterator position_;  // in the list of its stage
@@ -117,7 +114,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         if (is_closed_) return Start::too_late;
         if (is_dispatching_late_call_ && is_on_own_thread()) return Start::dropped;
         call->is_late_ = is_draining_;
-        if (is_client_closed_ && call->is_acquire_) cancel_locked(*call, Canceller::destructor);
+        if (is_client_closed_ && call->acquires_for_handler) cancel_locked(*call, Canceller::destructor);
         const bool has_result = static_cast<bool>(call->error);
         if (!has_result) client()->begin([&](detail::AsyncEngine& engine) { call->start(engine, call); });
         call->stage_ = Stage::running;

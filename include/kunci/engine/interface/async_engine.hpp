@@ -124,7 +124,8 @@ class AsyncCall {
     };
 
     /// `throws`: the caller wants a failure as an exception, which says more than the code.
-    explicit AsyncCall(bool throws) : wants_exception{throws} {}
+    explicit AsyncCall(bool throws, bool acquires = false)
+        : wants_exception{throws}, acquires_for_handler{acquires} {}
     AsyncCall(const AsyncCall&) = delete;
     AsyncCall& operator=(const AsyncCall&) = delete;
     virtual ~AsyncCall() = default;
@@ -132,7 +133,12 @@ class AsyncCall {
     /// Passes the result on. `at_once`: the caller's code may run inside this function.
     virtual void complete(bool at_once) = 0;
 
+    /// Whether it holds a lock that must be given back if its handler never runs.
+    [[nodiscard]] bool has_grant() const { return acquires_for_handler && (tenure || token); }
+
     const bool wants_exception;
+    /// A tenure or token in the result is a grant, which a handler has yet to take.
+    const bool acquires_for_handler;
     bool is_part = false;  ///< Of an operation on several keys. The engine completes such a call itself.
     Running* running = nullptr;  ///< Null before the operation has begun, and once it has a result.
 
