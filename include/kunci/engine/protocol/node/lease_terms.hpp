@@ -69,7 +69,8 @@ struct LeaseTerms {
     kunci::detail::NodeSet unprobed = {};
     /// Whether the client takes part in the queue of waiters: it waits there, and its release hands over.
     bool hand_off = false;
-    /// Whether this lease has had a position in that queue. In a Redlock, only if it had to wait there.
+    /// Whether the lease's token has had a position in that queue. In a Redlock, only if it had to wait there. Its release
+    /// then expects a plan of gaps on the server, and takes a missing plan for an expired one.
     bool was_queued = false;
     /// Whether the client would take part, but has no subscription. It does so once it has had a position as a `Poller`.
     bool lacks_messages = false;

@@ -77,6 +77,22 @@ TEST_F(LineTest, keeps_its_entry_when_a_caller_gives_up_and_lends_the_token_to_t
     EXPECT_TRUE(client_.left.empty());
 }
 
+TEST_F(LineTest, a_caller_that_has_polled_for_the_turn_of_another_expects_no_plan_of_gaps_at_its_release) {
+    line_up(2);
+    client_.line->step_aside(all_[0].member, client_.now);
+    ASSERT_EQ(all_[1].poll({queued(0, 1234)}), Words{"queue_up"});
+    client_.line->step_back(all_[0].member);
+    client_.tell("turn");
+    all_[0].poll({LeaseScript::claimed()});
+    EXPECT_TRUE(all_[0].lease.terms().was_queued);
+    all_[0].leave();
+
+    client_.line->note_release(false, client_.now);
+    EXPECT_EQ(all_[1].poll({LeaseScript::ok()}), Words{"SET"});
+    ASSERT_TRUE(all_[1].is_granted());
+    EXPECT_FALSE(all_[1].lease.terms().was_queued);
+}
+
 TEST_F(LineTest, renews_its_entry_in_time_for_a_caller_that_waits_for_longer_than_the_others) {
     all_.emplace_back(client_, Waiter::one_node, 300ms).queue_up(queued(9));
     EXPECT_EQ(all_[0].sent.at(0).command[11], "299");

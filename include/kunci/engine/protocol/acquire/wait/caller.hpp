@@ -249,7 +249,6 @@ class Caller {
         KUNCI_ASSERT(uses_token_of_entry(claim));
         claim_ = claim;
         has_waited_ |= loan.has_waited;
-        has_borrowed_token_ = true;
         take_token(with_own_label(loan.token).view());
         begin_try(now, claim == Claim::in_turn ? std::optional{loan.node} : std::nullopt);
     }
@@ -354,17 +353,19 @@ class Caller {
 
     [[nodiscard]] TryTerms terms_of_try(TimePoint now, std::optional<NodeIndex> reserved_on) const {
         const bool shares_turn = claim_ == Claim::shares_turn;
-        return {.deadline = limit_.deadline,
-                .is_last = limit_.is_last,
-                .may_be_reserved = has_borrowed_token_,
-                .reserved_on = reserved_on,
-                .shows_intent = history_.shows_intent,
-                .leaves_gaps = leaves_gaps_,
-                .manner = shares_turn ? Manner::ignores_queue : gaps::manner_of(policy_, terms().limit, now),
-                .looks_past_queue = claim_ == Claim::past_orphan,
-                .own_orphans = history_.own_orphans,
-                .hands_over = has_waited_,
-                .was_queued = has_waited_};
+        return {
+            .deadline = limit_.deadline,
+            .is_last = limit_.is_last,
+            .may_be_reserved = has_token_of_entry(),
+            .reserved_on = reserved_on,
+            .shows_intent = history_.shows_intent,
+            .leaves_gaps = leaves_gaps_,
+            .manner = shares_turn ? Manner::ignores_queue : gaps::manner_of(policy_, terms().limit, now),
+            .looks_past_queue = claim_ == Claim::past_orphan,
+            .own_orphans = history_.own_orphans,
+            .hands_over = has_waited_,
+            // It may have polled for a turn that another caller took. Its own tenure is then no part of that queue.
+            .was_queued = has_waited_ && has_token_of_entry()};
     }
 
     [[nodiscard]] kunci::detail::SmallBytes<40> with_own_label(std::string_view token) const {
@@ -420,7 +421,6 @@ class Caller {
     History history_;
     const bool leaves_gaps_;
     bool has_waited_ = false;
-    bool has_borrowed_token_ = false;
     bool has_met_readers_ = false;
     // Invariant: once the wait is over, the state stays. It is `granted` only if the lease is.
     // Invariant: a step belongs to an attempt, and has a `poll_` exactly if it is `polling`.
