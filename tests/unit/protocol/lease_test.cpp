@@ -228,7 +228,7 @@ TEST(Lease, spreads_refreshes_of_different_tenures) {
     LeaseScript a{ten_seconds};
     Lease b{kunci::LockKey{"lock:", "k"}, "token", ten_seconds, 43};
     a.acquire();
-    b.begin(TimePoint::max(), false);
+    b.begin({});
     const auto request = b.next_request(TimePoint{1h});
     b.on_outcome(0, request->id, LeaseScript::ok(), TimePoint{1h});
     EXPECT_NE(a.lease.wake_at(), b.wake_at());

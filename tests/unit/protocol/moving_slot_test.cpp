@@ -154,9 +154,9 @@ class MovingSlotRace {
             client.lease.emplace(LockKey{"lock:", "k"}, "token" + std::to_string(++tenures_),
                                  protocol::LeaseTerms{.ttl = 100ms, .auto_refresh = false, .fencing = true},
                                  1);
-            client.lease->begin(now_ + 1h, false);
+            client.lease->begin({.deadline = now_ + 1h});
         } else if (client.lease->try_state() != LeaseTry::pending) {
-            client.lease->begin(now_ + 1h, false);
+            client.lease->begin({.deadline = now_ + 1h});
         }
         client.request = client.lease->next_request(now_);
         if (client.request && client.request->verb == Verb::number) ++numbers_drawn;

@@ -104,7 +104,7 @@ TEST(ReleaseQueueTest, ends_a_batch_at_its_limit_and_lets_a_new_lease_go_first) 
     EXPECT_EQ(sent, ReleaseQueue::max_batch);
     EXPECT_LE(rig.queue.wake_at(rig.now), rig.now);
     Lease other{LockKey{"lock:", "k"}, "other", {.nodes = 3}, 1};
-    other.begin(TimePoint::max(), false);
+    other.begin({});
     (void)other.next_request(rig.now);
     other.forget_requests();
     rig.add(other);

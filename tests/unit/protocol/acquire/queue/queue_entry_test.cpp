@@ -128,7 +128,7 @@ TEST_F(QueueEntryTest, stops_using_a_queue_that_fails_and_reports_that_once) {
         Waiter waiter{client};
         waiter.poll({LeaseScript::taken()});
         EXPECT_EQ(waiter.poll({outcome, LeaseScript::claim_refused(9000)}), (Words{"queue_up", "claim"}));
-        EXPECT_EQ(waiter.poll({LeaseScript::claim_refused(9000)}), Words{"claim"});
+        EXPECT_EQ(waiter.poll({LeaseScript::taken()}), Words{"SET"});
         ASSERT_EQ(client.troubles.size(), 1U);
         EXPECT_FALSE(client.troubles[0].unheard_since);
     }
