@@ -56,5 +56,4 @@ change(engine/protocol/release/release_plan.hpp "if (!node.key.touched()) give_u
 
 mutant(no_healing "a server that lost the key gets it again" ORACLE containment upkeep WITHIN 30
     WORLD --servers 3 --upkeep)
-change(${lease} "is_held && key.is(KeyRecord::KeyState::ours)"
-    "(is_held && MUTANT) || (ORIGINAL)")
+change(${lease} "nodes_[index].has_key() ||" "MUTANT || ORIGINAL")

@@ -15,7 +15,16 @@ change(${heartbeat_plan} "key.confirmed_at < other.confirmed_at"
     "MUTANT ? key.confirmed_at > other.confirmed_at : ORIGINAL")
 
 mutant(no_early_claim "a guard soon claims the skipped servers" ${lost} WITHIN 300)
-change(engine/protocol/refresh/refresh_plan.hpp "if (was_skipped(node))" "if (!MUTANT) ORIGINAL")
+change(engine/protocol/refresh/refresh_plan.hpp "node.has_key() ||" "MUTANT || ORIGINAL")
+
+mutant(slow_claim_after_a_failure "a server that was away gets its keys within a second" ORACLE wipe_survival WITHIN 30
+    WORLD --survival --servers 3)
+change(engine/protocol/refresh/refresh_plan.hpp "return longest;" "return MUTANT ? terms.ttl : longest;")
+
+mutant(turn_kept_from_the_holder "a waiter soon frees the server of the queue" ORACLE wipe_survival WITHIN 100
+    WORLD --survival --servers 3)
+change(engine/protocol/quorum/quorum_wait.hpp "now + RefreshPlan::first_claim_pause"
+    "ORIGINAL * (MUTANT ? 10 : 1)")
 
 mutant(late_restore "a missing key is restored at once" ${lost} WITHIN 300)
-change(engine/protocol/refresh/refresh_plan.hpp "plan_early_claim(node, terms, now);" "if (!MUTANT) ORIGINAL")
+change(engine/protocol/refresh/refresh_plan.hpp "plan_extra(node, terms, now);" "if (!MUTANT) ORIGINAL")

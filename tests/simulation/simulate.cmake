@@ -54,6 +54,10 @@ add_simulation(guards_far_away 50 --guards --far --servers 3 --seed 290)
 add_simulation(event_loop_guards 300 --event-loop --guards --servers 1)
 # Seed 68: the heartbeat claimed a key on a server that had been flushed, and took that for a good sign.
 add_simulation(event_loop_guards_on_three_servers 200 --event-loop --guards --servers 3 --seed 60)
+add_simulation(survival 200 --survival --servers 3)
+add_simulation(survival_far_away 50 --survival --far --servers 3)
+add_simulation(event_loop_survival 100 --event-loop --survival --servers 3)
+add_simulation(survival_on_five_servers 50 --survival --servers 5)
 add_simulation(upkeep_without_a_heartbeat 200 --upkeep --no-heartbeat --servers 1)
 
 add_simulation(kinds 1000 --kinds --servers 1 --threads 2)

@@ -9,6 +9,7 @@
 #include "simulation/scenarios/run.hpp"
 #include "simulation/scenarios/shrink.hpp"
 #include "simulation/sharers.hpp"
+#include "simulation/survival.hpp"
 #include "simulation/turns.hpp"
 #include "simulation/unequal.hpp"
 #include "simulation/upkeep.hpp"
@@ -41,8 +42,8 @@ constexpr std::string_view usage =
     R"(usage: kunci_simulate [--servers N] [--clients N] [--threads N] [--seed N] [--schedules N | --seconds N]
                       [--storm] [--plain] [--far] [--long-holds] [--moving-names | --failovers | --wipes]
                       [--event-loop] [--own-refresher] [--kinds] [--lock-delay] [--default-ttl] [--no-heartbeat]
-                      [--burst | --guards | --ledger | --lone-caller | --scenarios [--simplest] | --sharers | --turns |
-                       --unequal | --upkeep]
+                      [--burst | --guards | --ledger | --lone-caller | --scenarios [--simplest] | --sharers |
+                       --survival | --turns | --unequal | --upkeep]
                       [--trace | --digest | --brief]
 
 Simulates clients that contend for a lock while much goes wrong, one schedule for each seed from N on (1), and looks after
@@ -76,6 +77,7 @@ Other workloads, with further rules:
 --ledger     holders add to a value in a fenced store, and some are paused between read and write
 --lone-caller  one client asks for a free lock while many commands go wrong
 --sharers    beside readers or a semaphore that never leave the lock free, a writer waits or polls
+--survival   a server of a Redlock loses all its keys, under contention or after a stall of another server
 --turns      five waiters queue up, and one dies, freezes, gives up or misses a message
 --unequal    beside a queue that never empties, a client polls, barges, is slow or needs two keys
 --upkeep     one client keeps a lock through short outages
@@ -200,6 +202,7 @@ std::vector<Option> options_of_world(Settings& settings) {
             {"--scenarios", [&](auto) { settings.simulate = simulate_scenario; }},
             {"--simplest", [&](auto) { settings.simulate = simulate_simplest; }},
             {"--sharers", [&](auto) { settings.simulate = simulate_other<Sharers>; }},
+            {"--survival", [&](auto) { settings.simulate = simulate_other<Survival>; }},
             {"--turns", [&](auto) { settings.simulate = simulate_other<Turns>; }},
             {"--unequal", [&](auto) { settings.simulate = simulate_other<Unequal>; }},
             {"--upkeep", [&](auto) { settings.simulate = simulate_other<Upkeep>; }}};

@@ -126,6 +126,7 @@ class Lease {
     void release(TimePoint now, TimePoint deadline, bool persistent) {
         const bool again = release_has_begun();
         if (!again) {
+            if (try_state_ == Try::refused && !try_.hands_over_if_refused) terms_.hand_off = false;
             release_.begin(now, valid_until());
             for (LeaseNode& node : nodes_) node.had_it_last = node.key.certain_until() > now;
         }
@@ -290,7 +291,7 @@ class Lease {
     /// Whether the last try was refused although no client got the lock.
     [[nodiscard]] bool vote_was_split() const {
         return quorum_ && try_state_ == Try::refused && !quorum_->was_vetoed() &&
-               protocol::vote_was_split(nodes_, terms_.quorum());
+               protocol::vote_was_split(nodes_);
     }
 
     /// `LeaseTerms::unprobed`, without the nodes that have run a probe since.
@@ -465,7 +466,6 @@ class Lease {
                                        try_.is_last && phase_ == Phase::acquiring && verb != Verb::probe};
         if (verb == Verb::release) node.key.give_up_certainty();
         if (verb != Verb::probe) node.key.note_sent();
-        if (phase_ == Phase::held && verb != Verb::refresh) node.count_claim();
         node.due.reset();
         last_id_ = id;
         node.exchange.begin(id, verb, now, request->deadline);
@@ -509,6 +509,7 @@ class Lease {
     /// Applies the node's verdict. Returns false if there is nothing to report, because the request is
     /// repeated at once, or because the refresh plan or the vote says so.
     bool apply(LeaseNode& node, std::uint64_t origin, TimePoint now) {
+        const bool had_key = node.has_key();
         if (node.exchange.is_acquire()) {
             fencing_.learn_time(node.exchange.verdict(), now);
             node.key.note_acquire(node.exchange.verdict());
@@ -533,7 +534,8 @@ class Lease {
             apply_to_release(node, now);
             return true;
         }
-        return phase_ == Phase::held ? apply_while_held(node, now) : vote().is_news(node, phase_);
+        return phase_ == Phase::held ? apply_while_held(node, node.take_key_change(had_key), now)
+                                     : vote().is_news(node, phase_);
     }
 
     void note_refresh(LeaseNode& node, TimePoint now) {
@@ -595,15 +597,15 @@ class Lease {
         if (phase_ == Phase::resuming && result == Try::refused) phase_ = Phase::lost;
     }
 
-    [[nodiscard]] bool apply_while_held(LeaseNode& node, TimePoint now) {
+    [[nodiscard]] bool apply_while_held(LeaseNode& node, KeyChange change, TimePoint now) {
         if (node.exchange.said(Verdict::Answer::yes)) {
             node.progress = LeaseNode::Progress::open;
             node.extend(terms_.validity());
         }
-        const bool is_reported = refreshes_.plan_next(node, terms_, now);
+        const bool is_reported = refreshes_.plan_next(node, change, terms_, now);
         if (now >= valid_until()) lose();
         const bool is_news = is_reported && vote().is_news(node, phase_);
-        if (phase_ == Phase::held) vote().heal(node, nodes_, refreshes_, terms_, now);
+        if (phase_ == Phase::held) vote().heal(node, change, nodes_, refreshes_, terms_, now);
         return is_news;
     }
 
@@ -681,7 +683,9 @@ class Lease {
         if (phase_ == Phase::resuming) return Verb::refresh;
         const KeyRecord& key = nodes_[index].key;
         const bool is_held = phase_ == Phase::held;
-        if (is_held && key.is(KeyRecord::KeyState::ours)) return Verb::refresh;
+        // A refresh finds out what the acquire has done. A claim could not tell its own key from that one, and a release
+        // that overtook it would need echoes.
+        if (is_held && (nodes_[index].has_key() || nodes_[index].was_not_awaited)) return Verb::refresh;
         if (is_shared()) return Verb::claim;
         if (terms_.fencing)
             return !is_held && verbs_.looks_for_gap(index, try_) ? Verb::probe : fencing_steps_.next();

@@ -75,8 +75,8 @@ class Vote {
     /// Called when a node has replied that it lacks the key, which was certain there until `certain_before`.
     virtual void note_missing(LeaseNodes& /*nodes*/, TimePoint /*certain_before*/, TimePoint /*now*/) {}
     /// Called after each reply, if the lease is still held.
-    virtual void heal(LeaseNode& /*node*/, LeaseNodes& /*nodes*/, RefreshPlan& /*refreshes*/,
-                      const LeaseTerms& /*terms*/, TimePoint /*now*/) {}
+    virtual void heal(LeaseNode& /*node*/, KeyChange /*change*/, LeaseNodes& /*nodes*/,
+                      RefreshPlan& /*refreshes*/, const LeaseTerms& /*terms*/, TimePoint /*now*/) {}
     /// Called when a try was not granted, the lease is lost, or a release has ended.
     virtual void sum_up(const LeaseNodes& /*nodes*/) noexcept {}
     /// When a pending result must be asked for again, even if no reply comes.

@@ -18,7 +18,8 @@ namespace kunci::testing::detail {
 /// Follows one guard of a Redlock, and tells the rules whether it had to survive the wipes of its servers.
 ///
 /// A server is **unsettled** while the guard cannot be expected to have its key there: after a wipe, after a fault of
-/// its link, and after another key was in the way. The guard must survive while the settled servers are a quorum.
+/// its link, and after another key was in the way. Without orphans, such a key is that of a rival, and excuses only a short
+/// time. The guard must survive while the settled servers are a quorum.
 class Exposure {
   public:
     /// The guard of `client` has had `token` under `key` from `since` on. It refreshes without end.
@@ -49,17 +50,12 @@ class Exposure {
     }
 
   private:
-    /// The time in which another key has been seen in the place of the guard's.
-    struct Obstacle {
-        Duration first_seen;
-        Duration last_seen;
-    };
-
     struct State {
         std::uint64_t changes = 0;  // of the server, at the last look
         std::size_t wipes = 0;
-        std::optional<Duration> wiped_at;  // the last wipe that took the guard's key
-        std::optional<Obstacle> obstacle;
+        std::optional<Duration> wiped_at;    // the last wipe that took the guard's key
+        std::optional<Duration> blocked_at;  // when another key was last seen in the place of the guard's
+        Duration lost_key_at{0};
         bool has_key = false;
     };
 
@@ -67,9 +63,11 @@ class Exposure {
         if (std::exchange(state.changes, server.changes()) == server.changes()) return;
         if (std::exchange(state.wipes, server.wipes()) != server.wipes()) note_wipes(server, state, now);
         const bool had_key = std::exchange(state.has_key, server.keeps(guard_.key, guard_.token, now));
-        if (had_key && !state.has_key) state.obstacle.reset();  // the claims begin anew
-        if (state.has_key || server.find(guard_.key) == nullptr) return;
-        state.obstacle = {state.obstacle ? state.obstacle->first_seen : now, now};
+        if (had_key && !state.has_key) {
+            state.lost_key_at = now;
+            state.blocked_at.reset();
+        }
+        if (!state.has_key && server.find(guard_.key) != nullptr) state.blocked_at = now;
     }
 
     void note_wipes(const SimulatedServer& server, State& state, Duration now) {
@@ -86,9 +84,12 @@ class Exposure {
             const Duration since = (std::max)(*state.wiped_at, guard_.since);
             by = (std::max)(by, recovery_.restored_by(guard_.client, server, since, guard_.ttl));
         }
-        if (const auto& seen = state.obstacle)
-            by = (std::max)(by, recovery_.claimed_again_by(seen->first_seen, seen->last_seen, guard_.ttl));
-        return by;
+        if (!state.blocked_at) return by;
+        const Duration lacks_since = (std::max)(state.lost_key_at, guard_.since);
+        const Duration claimed_by = recovery_.claimed_again_by(lacks_since, *state.blocked_at, guard_.ttl);
+        if (claimed_by <= by || recovery_.may_have_orphans) return (std::max)(by, claimed_by);
+        const Duration claims_from = (std::max)(by, recovery_.completed_by(guard_.since));
+        return (std::min)(claimed_by, claims_from + recovery_.longest_contention());
     }
 
     /// The loss may show only when the lease runs out.

@@ -86,27 +86,32 @@ class Recovery {
         return since + in_true_time(first_claim_pause) + 2 * few_round_trips();
     }
 
-    /// Returns the time by which a guard must have repeated what a fault has kept from `server`. After an empty restart
-    /// it must not wait for its retry: the client's first reply shows a new server.
+    /// Returns the time by which a guard must have repeated what a fault has kept from `server`.
     [[nodiscard]] Duration retried_by(std::size_t client, std::size_t server, Duration ttl) const {
         const Network::Link& link = link_of(client, server);
         if (!link.server->is_up()) return (Duration::max)();
-        const auto retry_after = [&](Duration failed_at, Duration pause) {
-            return failed_at == Duration::zero() ? failed_at : failed_at + pause + few_round_trips();
-        };
-        const Duration slow = slowest_retry(ttl);
-        const Duration after_outage = link.server->has_restarted_empty() ? longest_silence(link, ttl) : slow;
-        const Duration fault_at = (std::max)({link.troubled_at, link.cut_until, link.machine->paused_until});
-        return (std::max)(retry_after(timed_out_by(fault_at), slow),
-                          retry_after(timed_out_by(link.found_down_at), after_outage));
+        const Duration fault_at =
+            (std::max)({link.troubled_at, link.cut_until, link.machine->paused_until, link.found_down_at});
+        if (fault_at == Duration::zero()) return fault_at;
+        // The confirmation before a key is restored is a regular refresh, which is retried after `ttl / 20`.
+        const Duration pause = (std::max)(longest_silence(link, ttl), in_true_time(ttl / 20));
+        return timed_out_by(fault_at) + (std::min)(pause, slowest_retry(ttl)) + few_round_trips();
     }
 
-    /// Returns the time by which a guard must have claimed a key again that another one has had from `first` to
-    /// `last`. The pause between its claims doubles, until it gives way to the regular retries.
-    [[nodiscard]] Duration claimed_again_by(Duration first, Duration last, Duration ttl) const {
-        const Duration doubled = 2 * (last - first + first_claim_pause);
-        return last + (doubled < ttl / 20 ? in_true_time(doubled) : slowest_retry(ttl)) + few_round_trips();
+    /// Returns the time by which a guard that has lacked its key from `since` on must have claimed it again, if another
+    /// key was in the way until `last`. The pause between its claims grows with that time.
+    [[nodiscard]] Duration claimed_again_by(Duration since, Duration last, Duration ttl) const {
+        const Duration pause = in_true_time((last - since) / 8 + first_claim_pause);
+        return last + (std::min)(pause, slowest_retry(ttl)) + few_round_trips();
     }
+
+    /// Returns for how long the waiters and the tries of rivals may keep a guard from a server.
+    [[nodiscard]] Duration longest_contention() const {
+        return std::chrono::milliseconds{200} + 2 * few_round_trips();
+    }
+
+    /// See `Rules::expect_no_orphans`.
+    bool may_have_orphans = true;
 
   private:
     static constexpr Duration first_claim_pause = protocol::RefreshPlan::first_claim_pause;

@@ -159,6 +159,10 @@ class Rules {
           Trace& trace)
         : timeline_{timeline}, servers_{servers}, recovery_{recovery}, trace_{trace} {}
 
+    /// For a workload in which each key belongs to a holder, a waiter or a try that is running. Rivals must then not keep
+    /// the guard of a Redlock from a server for long.
+    void expect_no_orphans() { recovery_.may_have_orphans = false; }
+
     /// Returns the first rule that was broken, if any.
     [[nodiscard]] const std::optional<BrokenRule>& broken() const { return broken_; }
     void breaks(std::string name, const std::string& what) {

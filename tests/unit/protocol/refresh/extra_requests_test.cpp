@@ -6,6 +6,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 #include <vector>
@@ -116,30 +117,54 @@ class EarlyClaim : public ::testing::Test {
     TimePoint granted_at_;
 };
 
-TEST_F(EarlyClaim, goes_to_a_node_whose_reply_was_not_awaited) {
-    static_cast<void>(acquire_bare_quorum());
-    s_.lease.forget_requests();
-    const Request claim = next();
-    EXPECT_EQ(s_.now, granted_at_ + 50ms);
-    EXPECT_EQ(claim.node, 2U);
-    EXPECT_EQ(s_.answer(claim, LeaseScript::claimed()), nullptr) << "it is no news";
-    EXPECT_GT(s_.lease.certain_until(2), s_.now);
-    const std::vector<Request> confirmations = s_.requests();
-    ASSERT_EQ(confirmations.size(), 2U);
-    for (const Request& each : confirmations) EXPECT_EQ(s_.answer(each, extended()), nullptr);
-    EXPECT_EQ(s_.lease.wake_at(), granted_at_ + 1500ms)
-        << "the observer hears of that node when it always did";
-}
-
-TEST_F(EarlyClaim, needs_no_confirmation_if_the_acquire_has_made_the_key) {
+TEST_F(EarlyClaim, is_not_needed_if_a_refresh_finds_the_key_of_the_acquire) {
     static_cast<void>(acquire_bare_quorum());
     s_.lease.forget_requests();
     s_.answer(next(), LeaseScript::no_script());
-    s_.answer(s_.request(), Reply::array({Reply::integer(1), Reply::integer(29'950)}));
-    EXPECT_TRUE(s_.idle());
+    EXPECT_EQ(s_.now, granted_at_ + 50ms);
+    const Request refresh = s_.request();
+    EXPECT_EQ(refresh.node, 2U);
+    EXPECT_EQ(refresh.verb, Verb::refresh);
+    EXPECT_EQ(s_.answer(refresh, extended()), nullptr) << "it is no news";
+    EXPECT_EQ(s_.lease.wake_at(), granted_at_ + 1500ms)
+        << "the observer hears of that node when it always did";
+    EXPECT_FALSE(test::may_revive(s_.lease));
     ASSERT_TRUE(s_.lease.send_heartbeat_if_older(0, s_.now, s_.now));
     s_.answer(s_.request(), missing());
     EXPECT_EQ(s_.lease.phase(), LeasePhase::held);
+}
+
+TEST_F(EarlyClaim, leaves_no_echo_if_the_release_overtakes_that_refresh) {
+    static_cast<void>(acquire_bare_quorum());
+    s_.lease.forget_requests();
+    static_cast<void>(next());
+    s_.lease.forget_requests();
+    s_.lease.release(s_.now, s_.now + 1s, false);
+    for (const Request& each : s_.requests()) s_.answer(each, LeaseScript::integer(1));
+    EXPECT_FALSE(s_.lease.owes_a_release(HolderIs::gone));
+}
+
+TEST_F(EarlyClaim, follows_if_that_refresh_finds_no_key_and_is_then_confirmed_by_the_others) {
+    static_cast<void>(acquire_bare_quorum());
+    s_.lease.forget_requests();
+    EXPECT_EQ(s_.answer(next(), missing()), nullptr) << "no key has gone";
+    const Request claim = next();
+    EXPECT_EQ(s_.now, granted_at_ + 60ms);
+    EXPECT_EQ(claim.verb, Verb::claim);
+    EXPECT_EQ(s_.answer(claim, LeaseScript::claimed()), nullptr);
+    const std::vector<Request> confirmations = s_.requests();
+    ASSERT_EQ(confirmations.size(), 2U);
+    for (const Request& each : confirmations) EXPECT_EQ(s_.answer(each, extended()), nullptr);
+    EXPECT_EQ(s_.lease.wake_at(), granted_at_ + 1500ms);
+}
+
+TEST_F(EarlyClaim, repeats_a_confirmation_that_has_failed_after_a_second) {
+    s_.answer(acquire_bare_quorum(), LeaseScript::taken());
+    s_.answer(next(), LeaseScript::claimed());
+    for (const Request& each : s_.requests())
+        s_.answer(each, each.node == 0 ? extended() : LeaseScript::unreachable());
+    EXPECT_EQ(next().node, 1U);
+    EXPECT_EQ(s_.now, granted_at_ + 1050ms);
 }
 
 TEST_F(EarlyClaim, does_not_hide_that_the_quorum_had_gone_before_it) {
@@ -165,37 +190,33 @@ TEST_F(EarlyClaim, counts_once_the_others_have_confirmed_after_it) {
     EXPECT_EQ(s_.lease.phase(), LeasePhase::held);
 }
 
-TEST_F(EarlyClaim, does_not_back_off_among_the_failed_rounds_of_rivals) {
-    s_.answer(acquire_bare_quorum(), LeaseScript::taken());
-    s_.answer(next(), LeaseScript::claim_refused(1000, 100));
-    for (int rival = 101; rival < 400; ++rival) {
-        s_.answer(next(), LeaseScript::claim_refused(1000, rival));
-        ASSERT_LE(s_.lease.wake_at(), s_.now + 10ms);
-    }
-}
-
 TEST_F(EarlyClaim, goes_to_a_node_whose_request_was_withdrawn) {
     s_.answer(acquire_bare_quorum(), Fault::not_sent(Errc::not_sent_in_time, "not needed any more"));
     EXPECT_EQ(next().node, 2U);
     EXPECT_EQ(s_.now, granted_at_ + 50ms);
 }
 
-TEST_F(EarlyClaim, spares_a_node_that_is_down) {
+TEST_F(EarlyClaim, goes_to_a_node_that_fails_at_least_once_a_second) {
     s_.answer(acquire_bare_quorum(), LeaseScript::unreachable());
+    for (const auto at : {50ms, 1050ms, 1500ms, 2500ms, 3000ms, 4000ms, 5000ms}) {
+        s_.answer(next(), LeaseScript::unreachable());
+        EXPECT_EQ(s_.now, granted_at_ + at);
+    }
+}
+
+TEST_F(EarlyClaim, spares_a_node_whose_error_is_permanent) {
+    s_.answer(acquire_bare_quorum(), LeaseScript::error("NOPERM no"));
     EXPECT_EQ(s_.lease.wake_at(), granted_at_ + 1500ms);
 }
 
-TEST_F(EarlyClaim, backs_off_until_the_regular_retry_which_is_reported) {
+TEST_F(EarlyClaim, backs_off_slowly_after_refusals_and_only_the_regular_retry_is_reported) {
     s_.answer(acquire_bare_quorum(), LeaseScript::taken());
-    for (const auto at : {50ms, 150ms, 350ms, 750ms}) {
-        const Request claim = next();
-        EXPECT_EQ(s_.now, granted_at_ + at);
-        EXPECT_EQ(s_.answer(claim, LeaseScript::claim_refused(1000)), nullptr);
+    while (s_.lease.wake_at() < granted_at_ + 1500ms) {
+        ASSERT_EQ(s_.answer(next(), LeaseScript::claim_refused(1000)), nullptr);
+        const Duration pause = std::max<Duration>(10ms, (s_.now - granted_at_ - 50ms) / 16);
+        ASSERT_EQ(s_.lease.wake_at(), std::min(s_.now + pause, granted_at_ + 1500ms));
     }
-    const Request claim = next();
-    EXPECT_EQ(s_.now, granted_at_ + 1500ms);
-    EXPECT_NE(s_.answer(claim, LeaseScript::claim_refused(1000)), nullptr);
-    EXPECT_EQ(s_.lease.wake_at(), s_.now + 1500ms);
+    EXPECT_NE(s_.answer(next(), LeaseScript::claim_refused(1000)), nullptr);
 }
 
 TEST_F(EarlyClaim, restores_a_key_as_soon_as_a_quorum_has_confirmed_the_lock) {
@@ -210,7 +231,7 @@ TEST_F(EarlyClaim, restores_a_key_as_soon_as_a_quorum_has_confirmed_the_lock) {
     EXPECT_TRUE(s_.idle()) << "the token may have been released on the third node, too";
     s_.answer(heartbeats[2], extended());
     s_.answer(s_.request(), LeaseScript::claim_refused(1000));
-    EXPECT_EQ(s_.lease.wake_at(), s_.now + 50ms) << "a rival's failed round may be in the way";
+    EXPECT_EQ(s_.lease.wake_at(), s_.now + 10ms) << "a rival's failed round may be in the way";
     EXPECT_NE(s_.answer(next(), LeaseScript::claimed()), nullptr);
 }
 

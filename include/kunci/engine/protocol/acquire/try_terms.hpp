@@ -43,6 +43,8 @@ struct TryTerms {
 
     /// The release hands over, even without `LeaseTerms::hand_off`.
     bool hands_over = false;
+    /// False if the keys of a refused try are only deleted.
+    bool hands_over_if_refused = true;
     /// See `LeaseTerms::was_queued`.
     bool was_queued = false;
 };

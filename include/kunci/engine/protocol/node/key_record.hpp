@@ -70,6 +70,7 @@ class KeyRecord {
 
     void note_refresh(const Verdict& verdict) {
         if (verdict.answer == Verdict::Answer::yes) {
+            settle_one_acquire();
             state_ = KeyState::ours;
         } else if (verdict.answer == Verdict::Answer::no) {
             state_ = KeyState::not_ours;

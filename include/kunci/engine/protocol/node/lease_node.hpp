@@ -5,7 +5,6 @@
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/error.hpp>
-#include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -54,6 +53,14 @@ class ReleaseBackoff {
     bool echoing_ = false;
 };
 
+/// How an outcome has changed what a held lease knows of its key on a node.
+enum class KeyChange : std::uint8_t {
+    none,
+    gone,
+    granted,  ///< The acquire has made the key, and the lease learns that only now.
+    claimed,  ///< A claim after the grant may have made it.
+};
+
 /// One node of a lease: its current request, its last reply, and what is known about the key there.
 struct LeaseNode {
     /// The node's progress in the current operation: a try, a refresh or a release.
@@ -81,14 +88,13 @@ struct LeaseNode {
     bool had_it_last = false;  ///< The node certainly held our token when the release began.
     HandOver hand_over = HandOver::possible;
     // Only a Redlock needs the rest. For these, see `RefreshPlan`:
-    std::uint8_t early_claims = 0;  ///< How many have been planned in a row.
-    std::int64_t obstacle = 0;      ///< `Verdict::holder` of the last claim that was refused.
+    bool was_not_awaited = false;  ///< The grant has come without its reply, and no outcome has come since.
+    TimePoint claims_from;         ///< Since when it gets early claims, if it lacks the key.
     // For these, see `QuorumVote`:
-    bool in_trouble = false;              ///< The last refresh on this node failed.
-    bool has_key_too_late = false;        ///< It has come when the lock may have been lost already.
-    std::uint8_t claims_since_grant = 0;  ///< How many were sent, up to 2.
-    std::uint64_t server = 0;             ///< `Outcome::origin()` of the last yes that counted; 0 if unknown.
-    std::optional<TimePoint> missed_at;   ///< The key was found missing, and the cause is not known yet.
+    bool in_trouble = false;             ///< The last refresh on this node failed.
+    bool has_key_too_late = false;       ///< It has come when the lock may have been lost already.
+    std::uint64_t server = 0;            ///< `Outcome::origin()` of the last yes that counted; 0 if unknown.
+    std::optional<TimePoint> missed_at;  ///< The key was found missing, and the cause is not known yet.
     /// At the latest. `min()`: the acquire has made the key, or a quorum has confirmed the lock since it came.
     TimePoint has_key_since = (TimePoint::min)();
 
@@ -100,6 +106,8 @@ struct LeaseNode {
     }
 
     [[nodiscard]] bool is_due(TimePoint now) const { return due && *due <= now && !exchange.in_flight(); }
+    /// By its last definite reply.
+    [[nodiscard]] bool has_key() const { return key.is(KeyRecord::KeyState::ours); }
     [[nodiscard]] bool answered() const { return progress == Progress::answered; }
     /// The node's vote in the current operation, once it has `answered()`.
     [[nodiscard]] bool voted_yes() const { return answered() && exchange.said(Verdict::Answer::yes); }
@@ -119,10 +127,12 @@ struct LeaseNode {
         return is_older;
     }
 
-    /// A claim that is sent again after NOSCRIPT counts once, since its first form has not run.
-    void count_claim() {
-        const bool is_counted = claims_since_grant != 0 && exchange.form() == scripts::Form::text;
-        if (!is_counted && claims_since_grant < 2) ++claims_since_grant;
+    /// Call once for each outcome of a held lease. `had_key`: `has_key()` before it.
+    [[nodiscard]] KeyChange take_key_change(bool had_key) {
+        const bool is_about_acquire = std::exchange(was_not_awaited, false);
+        if (had_key == has_key()) return KeyChange::none;
+        if (had_key) return KeyChange::gone;
+        return is_about_acquire ? KeyChange::granted : KeyChange::claimed;
     }
 
     /// Makes an extra request due at `at`, and keeps the time of the regular one.

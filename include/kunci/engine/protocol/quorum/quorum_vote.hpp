@@ -194,16 +194,18 @@ class QuorumVote final : public Vote {
     /// has the key, in reply to requests that are no older than the refused one.
     ///
     /// The others are asked again once the key is there. Until they confirm, `note_missing` would not count it.
-    void heal(LeaseNode& node, LeaseNodes& nodes, RefreshPlan& refreshes, const LeaseTerms& terms,
-              TimePoint now) override {
-        if (node.exchange.verb() == Verb::refresh && node.exchange.said(Verdict::Answer::no))
-            node.missed_at = node.exchange.sent_at();
-        if (has_made_key(node)) node.has_key_since = now;
+    void heal(LeaseNode& node, KeyChange change, LeaseNodes& nodes, RefreshPlan& refreshes,
+              const LeaseTerms& terms, TimePoint now) override {
+        if (change == KeyChange::gone) node.missed_at = node.exchange.sent_at();
+        if (change == KeyChange::claimed) node.has_key_since = now;
         const TimePoint confirmed_at = valid_until(nodes) - validity_;  // by send time
         for (LeaseNode& each : nodes) {
             if (has_later_key(each) && is_unbroken_until(each.has_key_since, nodes))
                 each.has_key_since = (TimePoint::min)();
-            if (refreshes.allows_refresh(terms, now)) confirm_after(each, nodes, now);
+            for (LeaseNode& other : nodes) {
+                if (has_later_key(each) && &other != &each && other.has_key())
+                    refreshes.plan_confirmation(other, each.has_key_since, terms, now);
+            }
             if (!each.missed_at) continue;
             if (confirmed_at >= *each.missed_at) {
                 each.missed_at.reset();
@@ -212,7 +214,7 @@ class QuorumVote final : public Vote {
             }
             each.due.reset();
             for (LeaseNode& other : nodes) {
-                if (other.key.is(KeyRecord::KeyState::ours)) other.ask_now_if_older(*each.missed_at, now);
+                if (other.has_key()) other.ask_now_if_older(*each.missed_at, now);
             }
         }
     }
@@ -248,14 +250,6 @@ class QuorumVote final : public Vote {
     [[nodiscard]] Duration fencing_tolerance() const override { return fencing_tolerance_of_quorum; }
 
   private:
-    /// Whether a claim after the grant may have made the key. If the first one finds it there, the acquire has made it.
-    [[nodiscard]] static bool has_made_key(const LeaseNode& node) {
-        const Exchange& last = node.exchange;
-        if (!last.is_acquire() || !last.said(Verdict::Answer::yes) || node.claims_since_grant == 0)
-            return false;
-        return node.claims_since_grant > 1 || !last.verdict().was_ours;
-    }
-
     [[nodiscard]] static bool has_later_key(const LeaseNode& node) {
         return node.has_key_since != (TimePoint::min)();
     }
@@ -267,14 +261,6 @@ class QuorumVote final : public Vote {
             return !has_later_key(node) && node.key.certain_until() >= saturating_add(time, validity_);
         };
         return algo::count_if(nodes, proves_it) >= quorum_;
-    }
-
-    /// Asks the other nodes that have the key, unless they were asked since `node` has got it.
-    static void confirm_after(const LeaseNode& node, LeaseNodes& nodes, TimePoint now) {
-        for (LeaseNode& other : nodes) {
-            if (&other != &node && other.key.is(KeyRecord::KeyState::ours))
-                other.ask_extra_if_older(node.has_key_since, now);
-        }
     }
 
     /// Another node may have the queue by now, and then says that others wait.
@@ -305,9 +291,7 @@ class QuorumVote final : public Vote {
         if (first_contact_) return Stragglers::Worth::identities;
         // A node that has granted the lock may have a second claim in flight, for the fencing token. Without
         // the reply to that claim, the release would have to be repeated many times.
-        const auto is_asked_again = [](const LeaseNode& node) {
-            return !node.answered() && node.key.is(KeyRecord::KeyState::ours);
-        };
+        const auto is_asked_again = [](const LeaseNode& node) { return !node.answered() && node.has_key(); };
         if (algo::any_of(nodes, is_asked_again)) return Stragglers::Worth::cleaning_up;
         // Under contention, each refusal that is not awaited costs extra commands to clean up.
         const bool others_ask = state == LeaseTry::refused || !earlier_rounds_.is_empty();

@@ -4,6 +4,7 @@
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/queue_reply.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/refresh/refresh_plan.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -22,7 +23,8 @@ namespace kunci::protocol {
 /// - An orphan there, which is a key that nobody holds, may keep the queue from moving, though a quorum is free. So the
 ///   first waiter also tries all nodes. It asks the queue first, or it would take a free lock in place of a gap.
 /// - A turn may come before the release has reached the other nodes. So the waiter keeps its keys for a few more tries.
-///   Otherwise the turn would go from waiter to waiter, and fail for each.
+///   Otherwise the turn would go from waiter to waiter, and fail for each. But a new holder may have won those nodes. It
+///   needs the node of the queue too, to outlast the loss of another node. So the waiter soon frees that node.
 class QuorumWait {
   public:
     explicit QuorumWait(const LeaseTerms& terms) : nodes_{terms.nodes}, limit_{terms.limit} {}
@@ -67,10 +69,16 @@ class QuorumWait {
     /// Whether the key on the node of the queue may be an orphan, whose end sends no message.
     [[nodiscard]] bool suspects_orphan() const { return has_other_nodes() && pause_ == Duration::zero(); }
 
-    /// Call when only other nodes have refused a turn. Returns the pause before the next try, if the turn is kept.
-    [[nodiscard]] std::optional<Duration> keep_turn(Duration retry_interval) {
-        if (retries_ == most_retries) return std::nullopt;
-        return (std::min)(retry_interval, first_pause_in_turn * (1 << retries_++));
+    /// Call when only other nodes have refused the claim of a turn, after `round_trip`. Returns the pause before the next
+    /// try, if the turn is kept. That ends when a holder on those nodes would claim the node of the queue. A line keeps
+    /// only one turn until its grant.
+    [[nodiscard]] std::optional<Duration> keep_turn(Duration round_trip, Duration retry_interval,
+                                                    TimePoint now) {
+        if (!keeps_turn_until_) keeps_turn_until_ = now + RefreshPlan::first_claim_pause + round_trip;
+        if (now >= *keeps_turn_until_) return std::nullopt;
+        const Duration pause = (std::min)({pause_in_turn_, retry_interval, *keeps_turn_until_ - now});
+        pause_in_turn_ = 2 * pause;
+        return pause;
     }
 
   private:
@@ -85,15 +93,14 @@ class QuorumWait {
     static constexpr Duration longest_pause = std::chrono::seconds{30};
     // It keeps a standby under three requests a second, on any number of nodes.
     static constexpr Duration quiet_pause_for_each_node = std::chrono::milliseconds{700};
-    static constexpr Duration first_pause_in_turn = std::chrono::milliseconds{1};
-    static constexpr int most_retries = 9;  // until a grant; their pauses add up to at most 511 ms
 
     std::size_t nodes_;
     std::int64_t limit_;
     std::int64_t holder_ = 0;  // 0 in a gap or a reservation
     Duration pause_{0};
     TimePoint due_at_;
-    int retries_ = 0;
+    std::optional<TimePoint> keeps_turn_until_;
+    Duration pause_in_turn_ = std::chrono::milliseconds{1};
 };
 
 }  // namespace kunci::protocol

@@ -5,6 +5,7 @@
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/impl/traces.hpp>
@@ -111,13 +112,16 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
     return missing > nodes.size() - quorum ? LeaseRelease::not_ours : LeaseRelease::unknown;
 }
 
-/// Whether a quorum has refused the try in favour of the token with the digest `holder`.
-[[nodiscard]] inline bool quorum_is_held_by(const LeaseNodes& nodes, std::size_t quorum,
-                                            std::int64_t holder) {
-    const auto names_it = [&](const LeaseNode& node) {
-        return node.voted_no() && node.exchange.verdict().holder == holder;
-    };
-    return algo::count_if(nodes, names_it) >= quorum;
+/// The digest of the token in whose favour a quorum has refused the try, or 0. Only replies to claims identify holders.
+[[nodiscard]] inline std::int64_t holder_of_quorum(const LeaseNodes& nodes) {
+    for (const LeaseNode& node : nodes) {
+        const std::int64_t holder = node.exchange.verdict().holder;
+        const auto names_it = [holder](const LeaseNode& other) {
+            return other.voted_no() && other.exchange.verdict().holder == holder;
+        };
+        if (holder != 0 && algo::count_if(nodes, names_it) >= quorum_of(nodes.size())) return holder;
+    }
+    return 0;
 }
 
 /// Whether any node has refused the last operation, even if a quorum agreed.
@@ -135,21 +139,13 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
 /// Whether a refused round was a split vote: several clients tried at once, and none got a quorum. False if
 /// one holder has a quorum. Only replies to claims identify holders. Without such replies, the vote counts as
 /// split if any node granted the lock.
-[[nodiscard]] inline bool vote_was_split(const LeaseNodes& nodes, std::size_t quorum) {
-    bool any_yes = false;
-    bool any_named = false;
-    std::size_t most = 0;
-    for (const LeaseNode& node : nodes) {
-        any_yes |= node.voted_yes();
-        any_named |= node.answered() && node.exchange.verdict().holder_is_earlier_round;
-        const std::int64_t holder = node.exchange.verdict().holder;
-        if (!node.voted_no() || holder == 0) continue;
-        any_named = true;
-        most = (std::max)(most, algo::count_if(nodes, [holder](const LeaseNode& other) {
-                              return other.answered() && other.exchange.verdict().holder == holder;
-                          }));
-    }
-    return any_named ? most < quorum : any_yes;
+[[nodiscard]] inline bool vote_was_split(const LeaseNodes& nodes) {
+    const auto names_holder = [](const LeaseNode& node) {
+        const Verdict& verdict = node.exchange.verdict();
+        return node.voted_no() && (verdict.holder != 0 || verdict.holder_is_earlier_round);
+    };
+    if (algo::any_of(nodes, names_holder)) return holder_of_quorum(nodes) == 0;
+    return count_nodes(nodes, &LeaseNode::voted_yes) != 0;
 }
 
 namespace detail {

@@ -1,11 +1,10 @@
 #pragma once
 
 #include <kunci/detail/jitter.hpp>
-#include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/errc.hpp>
+#include <kunci/engine/protocol/refresh/heartbeat_plan.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -24,9 +23,8 @@ namespace kunci::protocol {
 /// Between these regular requests, a node may get extra ones. They leave the schedule alone, and the observer does not
 /// hear of them, unless they find that the key has gone or is back:
 /// - A **heartbeat** is an extra refresh. See heartbeat_plan.hpp.
-/// - An **early claim** gives the key to a node of a Redlock that lacks it. A refused one is repeated with a pause that
-///   doubles, until the regular retry is due. But if a different key is in the way each time, those are the failed
-///   rounds of rivals. Only frequent claims get in between them.
+/// - An **early claim** gives the key to a node of a Redlock that lacks it, for whatever reason. It is repeated until the
+///   node has the key. See `claim_pause`.
 class RefreshPlan {
   public:
     explicit RefreshPlan(std::uint64_t seed) : jitter_{seed} {}
@@ -46,29 +44,24 @@ class RefreshPlan {
 
     /// Schedules the node's first request after the grant.
     void plan_first(LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
+        node.was_not_awaited = !node.has_key() && node.key_without_answer().acquire_pending();
+        node.claims_from = now + first_claim_pause;
         plan_regular(node, terms, now);
-        if (was_skipped(node)) plan_early_claim(node, terms, now + first_claim_pause);
+        plan_claim(node, terms, now);
     }
 
     /// Schedules the node's next request, based on its last outcome. Returns whether that outcome is worth reporting.
-    [[nodiscard]] bool plan_next(LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
+    [[nodiscard]] bool plan_next(LeaseNode& node, KeyChange change, const LeaseTerms& terms, TimePoint now) {
         const std::optional<TimePoint> regular_due = std::exchange(node.regular_due, std::nullopt);
-        const int early_claims = std::exchange(node.early_claims, 0);
-        const Exchange& last = node.exchange;
-        const bool has_gone = last.verb() == Verb::refresh && last.said(Verdict::Answer::no);
-        const bool is_granted = last.is_acquire() && last.said(Verdict::Answer::yes);
-        const bool is_regular = !regular_due || has_gone || (is_granted && node.in_trouble);
-        const bool is_late_vote = is_granted && node.claims_since_grant == 0;
+        const bool has_come = change == KeyChange::granted || change == KeyChange::claimed;
+        const bool is_regular = !regular_due || change == KeyChange::gone || (has_come && node.in_trouble);
+        const bool is_late_vote = change == KeyChange::granted && node.exchange.is_acquire();
         if (is_regular || is_late_vote) {
             plan_regular(node, terms, now);
         } else {
             node.due = if_allowed(*regular_due);
         }
-        if (meets_another_obstacle(node)) {
-            plan_early_claim(node, terms, now + pause_among_rivals);
-        } else if (!is_regular && early_claims != 0 && was_skipped(node)) {
-            plan_early_claim(node, terms, now + first_claim_pause * (1 << (early_claims - 1)), early_claims);
-        }
+        if (change != KeyChange::gone) plan_claim(node, terms, now);  // see `QuorumVote::heal`
         return is_regular;
     }
 
@@ -81,8 +74,18 @@ class RefreshPlan {
 
     /// Has the missing key of `node` created again at once.
     void plan_restore(LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
+        node.claims_from = now;
         plan_regular(node, terms, now);
-        plan_early_claim(node, terms, now);
+        plan_extra(node, terms, now);
+    }
+
+    /// Has `node` confirm that it still has the key at `time`, unless it has done so. If that fails, it is asked again.
+    void plan_confirmation(LeaseNode& node, TimePoint time, const LeaseTerms& terms, TimePoint now) const {
+        const Exchange& last = node.exchange;
+        if (last.in_flight() || node.key.certain_until() >= saturating_add(time, terms.validity())) return;
+        const bool has_failed = last.sent_at() >= time;
+        plan_extra(node, terms,
+                   has_failed ? saturating_add(last.sent_at(), heartbeat_interval(terms.ttl)) : now);
     }
 
     [[nodiscard]] bool allows_refresh(const LeaseTerms& terms, TimePoint at) const {
@@ -106,26 +109,18 @@ class RefreshPlan {
 
   private:
     static constexpr int ticks_per_interval = 100;
-    static constexpr int most_early_claims = 8;
-    static constexpr Duration pause_among_rivals = std::chrono::milliseconds{10};
+    static constexpr Duration shortest_claim_pause = std::chrono::milliseconds{10};
 
     /// How much jitter and rounding to a tick together may bring a regular refresh forward.
     [[nodiscard]] static Duration longest_lead(Duration interval) { return interval / 10; }
 
-    /// Records the key that has refused the node's claim. Returns true if another one has refused the claim before.
-    [[nodiscard]] static bool meets_another_obstacle(LeaseNode& node) {
-        const Exchange& last = node.exchange;
-        const bool is_refused = last.is_acquire() && last.said(Verdict::Answer::no);
-        const std::int64_t before = std::exchange(node.obstacle, is_refused ? last.verdict().holder : 0);
-        return before != 0 && node.obstacle != 0 && before != node.obstacle;
-    }
-
-    /// Whether the node lacks the key though it has not failed: it has refused, or the acquire has not waited for it.
-    [[nodiscard]] static bool was_skipped(const LeaseNode& node) {
-        const Exchange& last = node.exchange;
-        if (node.key.is(KeyRecord::KeyState::ours)) return false;
-        return last.in_flight() || !node.key.touched() || last.said(Verdict::Answer::no) ||
-               last.verdict().code == Errc::not_sent_in_time;
+    /// The pause before the next claim of a node that lacks the key. After a refusal, the other key is most often that of
+    /// a rival's try, which soon goes. So the pause is a sixteenth of the time since the claims began. A node that fails gets
+    /// the longest pause.
+    [[nodiscard]] static Duration claim_pause(const LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
+        const Duration longest = heartbeat_interval(terms.ttl);
+        if (!node.exchange.is_definite()) return longest;
+        return std::clamp((now - node.claims_from) / 16, shortest_claim_pause, longest);
     }
 
     void plan_regular(LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
@@ -134,12 +129,15 @@ class RefreshPlan {
                                                    : after_failure(terms, node, now);
     }
 
-    /// `before`: how many have been planned in a row.
-    void plan_early_claim(LeaseNode& node, const LeaseTerms& terms, TimePoint at, int before = 0) const {
-        const bool is_early = !node.due || at < *node.due;
-        if (!is_early || before == most_early_claims || !allows_refresh(terms, at)) return;
-        node.early_claims = static_cast<std::uint8_t>(before + 1);
-        node.ask_extra(at);
+    void plan_claim(LeaseNode& node, const LeaseTerms& terms, TimePoint now) const {
+        if (node.has_key() || node.exchange.verdict().permanent) return;
+        plan_extra(node, terms,
+                   now < node.claims_from ? node.claims_from : now + claim_pause(node, terms, now));
+    }
+
+    /// Does nothing if another request is due by then.
+    void plan_extra(LeaseNode& node, const LeaseTerms& terms, TimePoint at) const {
+        if ((!node.due || at < *node.due) && allows_refresh(terms, at)) node.ask_extra(at);
     }
 
     [[nodiscard]] std::optional<TimePoint> if_allowed(TimePoint due) const {

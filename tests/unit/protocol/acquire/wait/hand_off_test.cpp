@@ -262,8 +262,14 @@ TEST_F(HandOffTest, a_redlock_gives_back_a_failed_turn_and_returns_later_with_a_
     waiter.queue_up(queued(0, 1234));
     const std::string name{waiter.sent.at(0).command[7]};
     process_.tell("turn");
-    for (int round = 0; round < 10; ++round) waiter.poll(only_queue_node);
-    EXPECT_EQ(process_.given_back.size(), 1U);
+    const TimePoint told_at = process_.now;
+    while (process_.given_back.empty()) waiter.poll(only_queue_node);
+    EXPECT_EQ(process_.now, told_at + 50ms) << "the holder claims that node now";
+    Lease& spent = process_.given_back[0];
+    spent.release(process_.now, process_.now + 1s, true);
+    EXPECT_EQ(name_of(spent.next_request(process_.now).value().command), "release")
+        << "no other turn follows";
+    EXPECT_TRUE(process_.left.empty()) << "nor does one by leaving the queue";
     EXPECT_GE(waiter.pause(), 25ms);
     EXPECT_EQ(waiter.poll({queued(0, 1234, 9000, false)}), Words{"queue_up"});
     EXPECT_NE(waiter.sent.at(0).command[7], name);

@@ -364,6 +364,8 @@ class Caller {
             .looks_past_queue = claim_ == Claim::past_orphan,
             .own_orphans = history_.own_orphans,
             .hands_over = has_waited_,
+            // The next waiter's turn would fail too, and keep the holder from the node of the queue.
+            .hands_over_if_refused = !(has_token_of_entry() && lease_.tries_in_rounds()),
             // It may have polled for a turn that another caller took. Its own tenure is then no part of that queue.
             .was_queued = has_waited_ && has_token_of_entry()};
     }

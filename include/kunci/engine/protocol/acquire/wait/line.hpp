@@ -413,12 +413,13 @@ class Line {
         entry_.poller.note_holder(step.verdict.holder, now);
         bool joins_queue = true;
         if (step.claim == Claim::in_turn && !step.lease.refusing_nodes().has(entry_.node())) {
-            if (const auto pause = quorum_.keep_turn(order_.retry_interval()))
+            if (const auto pause = quorum_.keep_turn(now - step.began_at, order_.retry_interval(), now))
                 return member.caller.try_again(now + *pause);
+            // The claim has replaced the reservation. To leave the queue would give the next waiter a turn.
+            if (step.lease.granting_nodes().has(entry_.node())) entry_.forget();
             joins_queue = false;  // or the waiters would pass such a turn around as fast as they can
         } else if (step.claim == Claim::past_orphan) {
-            const bool has_quorum =
-                quorum_is_held_by(step.lease.nodes(), step.lease.terms().quorum(), quorum_.holder());
+            const bool has_quorum = holder_of_quorum(step.lease.nodes()) == quorum_.holder();
             quorum_.note_try(has_quorum, step.is_token_spent, entry_.pace.holder_notifies, now);
             joins_queue = step.is_token_spent;
         }
