@@ -8,6 +8,7 @@ set(released_without_redis
     27c95ef_options.cpp
     27c95ef_own_connection.cpp
     27c95ef_testing.cpp
+    9e9e210_assert.cpp
     9e9e210_options.cpp
     aa1be34_own_clock.cpp
     aa1be34_own_connection.cpp
