@@ -45,12 +45,12 @@ tuning='std::chrono::|constexpr +(Duration|std::size_t|int|double|auto) '
 
 # Only this folder asks which system it is compiled for, and uses what some system lacks.
 system_folder=kunci/detail/os/
-system_includes='^(sys/(epoll|event|eventfd|prctl|random|signalfd|syscall|timerfd)|linux/.*|cxxabi|ucontext)\.h$'
+system_includes='^(sys/(epoll|event|eventfd|prctl|random|signalfd|syscall|timerfd)|linux/.*|cxxabi|ucontext|unwind)\.h$'
 # All that a condition may name elsewhere: kunci's modes, other libraries, and the compiler.
 neutral_words='(KUNCI|ASIO|BOOST|HIREDIS|OPENSSL|REDIS)_.*|openssl|ssl|h|defined|[0-9]+L?'
 neutral_words+='|__(cplusplus|cpp_.*|has_.*|GNUC__|clang__|SANITIZE_.*)|unavailable|.*_sanitizer'
 
-standard_or_system='^([a-z0-9_]+|(sys|netinet|arpa)/[a-z0-9_]+\.h|(cxxabi|dlfcn|errno|fcntl|limits|netdb|poll|pthread|sched|setjmp|signal|stdlib|string|strings|time|ucontext|unistd)\.h|sanitizer/[a-z_]+\.h)$'
+standard_or_system='^([a-z0-9_]+|(sys|netinet|arpa)/[a-z0-9_]+\.h|(cxxabi|dlfcn|errno|fcntl|limits|netdb|poll|pthread|sched|setjmp|signal|stdlib|string|strings|time|ucontext|unistd|unwind)\.h|sanitizer/[a-z_]+\.h)$'
 
 offences=0
 offend() {

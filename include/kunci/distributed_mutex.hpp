@@ -12,7 +12,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <condition_variable>
 #include <cstddef>
 #include <memory>
 #include <mutex>
@@ -26,6 +25,14 @@
 #include <vector>
 
 namespace kunci {
+
+/// What `lock()` does if its thread has locked the same `DistributedMutex` already. The names are those of POSIX.
+enum class MutexType {
+    /// It waits. That is right if the `std::unique_lock` was moved to another thread, or belongs to a coroutine.
+    normal,
+    /// It throws at once. Use this only if the thread that locks the mutex always unlocks it.
+    error_checking,
+};
 
 /// One distributed lock as a standard mutex. It meets the *TimedLockable* and *SharedTimedLockable*
 /// requirements, so it works with `std::unique_lock`, `std::shared_lock` and `std::scoped_lock`. The last one locks
@@ -59,8 +66,9 @@ class DistributedMutex {
     ///
     /// `lock()`, and so `std::unique_lock`, is always exclusive. `options.limit` counts only for `lock_shared()`, and
     /// `options.shared` is ignored. So a semaphore needs `std::shared_lock`. See also `validate_exclusive()`.
-    DistributedMutex(LockOperations& locks, std::string_view key, LockOptions options = LockOptions())
-        : locks_{locks}, key_{key}, options_{std::move(options)} {
+    DistributedMutex(LockOperations& locks, std::string_view key, LockOptions options = LockOptions(),
+                     MutexType type = MutexType::normal)
+        : locks_{locks}, key_{key}, options_{std::move(options)}, type_{type} {
         locks_.validate(key_,
                         options_of(options_.limit ? Mode::shared : Mode::exclusive, options_.wait_timeout));
     }
@@ -79,9 +87,8 @@ class DistributedMutex {
 
     /// Blocks until the lock is acquired. Throws the same exceptions as `LockOperations::lock()`.
     ///
-    /// If this thread has locked this mutex already and the wait has no limit, it throws an `Error` with
-    /// `Errc::would_deadlock`. It first waits for half a second, in case the thread has handed the lock to another one.
-    /// Once another thread has unlocked this mutex, it waits for as long as that takes.
+    /// If this thread has locked this mutex already, it waits for another thread to unlock it. With
+    /// `MutexType::error_checking`, it throws an `Error` with `Errc::would_deadlock` instead.
     void lock() { lock_as(Mode::exclusive); }
 
     /// Tries to acquire the lock without waiting. Returns true on success, and false if the lock is already
@@ -154,8 +161,6 @@ class DistributedMutex {
   private:
     enum class Mode { exclusive, shared };
 
-    static constexpr std::chrono::milliseconds time_for_other_unlock{500};
-
     struct Tenure {
         LockGuard guard;
         LockOptions options;
@@ -184,32 +189,15 @@ class DistributedMutex {
         const LockOptions options = options_of(mode, has_limit ? options_.wait_timeout : (TimeSpan::max)());
         Rounds rounds{clock_};
         rounds.note_wait(this);
-        const std::shared_ptr<Tenure> in_the_way = own_tenure_in_the_way(options);
-        std::optional<detail::Pin> pin;
-        if (in_the_way) pin.emplace(in_the_way->guard.tenures());
+        if (type_ == MutexType::error_checking) refuse_own_lock(options);
         keep(tenure_of(locks_.lock(key_, options), options), rounds);
     }
 
-    /// Returns a tenure of this thread for which an acquire with `options` would wait for ever, or null.
-    ///
-    /// A mutex cannot see that a `std::unique_lock` was moved to another thread. Only that thread's unlock shows it.
-    /// The wait for that is in real time, so that a test with a manual clock gets the error too.
-    [[nodiscard]] std::shared_ptr<Tenure> own_tenure_in_the_way(const LockOptions& options) {
-        std::shared_ptr<Tenure> tenure = own();
-        if (!tenure) return nullptr;
+    void refuse_own_lock(const LockOptions& options) const {
+        const std::shared_ptr<Tenure> tenure = own();
         const LockKey key{locks_.engine_->key_prefix(), key_};
-        if (!tenure->guard.tenure_->blocks_for_ever(key.view(), options)) return nullptr;
-        tenure.reset();  // or it would outlast the other thread's unlock
-        const auto wake = [this] {
-            const std::lock_guard lock{mutex_};
-            unlocked_elsewhere_.notify_all();
-        };
-        const std::stop_callback on_cancel{options.cancel, wake};
-        const auto has_an_end = [&] { return is_handed_around_ || options.cancel.stop_requested(); };
-        std::unique_lock lock{mutex_};
-        if (unlocked_elsewhere_.wait_for(lock, time_for_other_unlock, has_an_end)) return nullptr;
-        const Owned* found = find_own();
-        return found != nullptr ? found->tenure : nullptr;
+        if (tenure && tenure->guard.tenure_->blocks_for_ever(key.view(), options))
+            locks_.engine_->report_deadlock(key, nullptr);
     }
 
     [[nodiscard]] bool try_lock_as(Mode mode) {
@@ -348,10 +336,6 @@ class DistributedMutex {
     [[nodiscard]] std::shared_ptr<Tenure> take(Mode mode) noexcept {
         const std::lock_guard lock{mutex_};
         const Owned* found = find_to_unlock(mode);
-        if (found == nullptr || found->owner != detail::this_thread()) {
-            is_handed_around_ = true;
-            unlocked_elsewhere_.notify_all();
-        }
         if (found == nullptr && mode == Mode::shared && spare_ < readers()) ++spare_;
         return found != nullptr ? remove(*found) : nullptr;
     }
@@ -377,11 +361,10 @@ class DistributedMutex {
     const Clock& clock_ = locks_.engine_->clock();
     const std::string key_;
     const LockOptions options_;
+    const MutexType type_;
     mutable std::mutex mutex_;
-    std::vector<Owned> owned_;       // the oldest first; guarded by mutex_
-    std::ptrdiff_t spare_ = 0;       // readers for which another thread has unlocked; guarded by mutex_
-    bool is_handed_around_ = false;  // a thread has unlocked for another one; guarded by mutex_
-    std::condition_variable unlocked_elsewhere_;
+    std::vector<Owned> owned_;  // the oldest first; guarded by mutex_
+    std::ptrdiff_t spare_ = 0;  // readers for which another thread has unlocked; guarded by mutex_
 };
 
 }  // namespace kunci

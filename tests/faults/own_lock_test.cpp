@@ -8,9 +8,14 @@
 #include "support/thrown_by.hpp"
 
 #include <gtest/gtest.h>
+#ifdef __GLIBC__
+#include <ucontext.h>
+#endif
 
 #include <array>
 #include <chrono>
+#include <cstddef>
+#include <functional>
 #include <future>
 #include <mutex>
 #include <shared_mutex>
@@ -58,46 +63,41 @@ class OwnLock : public ::testing::Test {
     DistributedMutex mutex_{locks_, "k"};
 };
 
-TEST_F(OwnLock, of_a_mutex_is_a_deadlock_that_leaves_the_first_lock_as_it_is) {
-    {
-        const std::lock_guard outer{mutex_};
-        expect_deadlock([&] { mutex_.lock(); });
-        expect_deadlock([&] { mutex_.lock_shared(); });
+TEST_F(OwnLock, of_an_error_checking_mutex_is_a_deadlock_that_leaves_the_first_lock_as_it_is) {
+    for (const TimeSpan wait : {TimeSpan{}, TimeSpan{1h}}) {
+        DistributedMutex mutex{locks_, "k", {.wait_timeout = wait}, MutexType::error_checking};
+        const std::lock_guard outer{mutex};
+        expect_deadlock([&] { mutex.lock(); });
+        expect_deadlock([&] { mutex.lock_shared(); });
         EXPECT_TRUE(mentions(detail_of_last(Event::Kind::failed), "this thread holds it"));
-        EXPECT_FALSE(mutex_.try_lock() || mutex_.try_lock_for(10ms));
-        EXPECT_TRUE(mutex_.held());
+        EXPECT_FALSE(mutex.try_lock() || mutex.try_lock_for(10ms));
+        EXPECT_TRUE(mutex.held());
     }
     // The wait that has timed out may still be leaving the queue.
     EXPECT_TRUE(poll_until([&] { return server_.cli({"KEYS", "lock:*"}).empty(); }, 10s));
 }
 
 TEST_F(OwnLock, of_a_reader_may_be_shared_again_but_not_written) {
-    const std::shared_lock first{mutex_};
-    const std::shared_lock second{mutex_};
-    expect_deadlock([&] { mutex_.lock(); });
+    DistributedMutex mutex{locks_, "k", {}, MutexType::error_checking};
+    const std::shared_lock first{mutex};
+    const std::shared_lock second{mutex};
+    expect_deadlock([&] { mutex.lock(); });
 }
 
 TEST_F(OwnLock, that_ends_by_itself_is_awaited) {
     for (const LockOptions& ending :
          {LockOptions{.ttl = 700ms, .auto_refresh = false}, LockOptions{.ttl = 700ms, .max_hold = 100ms}}) {
-        DistributedMutex mutex{locks_, "k", ending};
+        DistributedMutex mutex{locks_, "k", ending, MutexType::error_checking};
         const std::lock_guard first{mutex};
         EXPECT_NO_THROW(const std::lock_guard second{mutex});
     }
 }
 
-TEST_F(OwnLock, is_awaited_once_the_mutex_has_been_unlocked_by_another_thread) {
-    std::jthread{[moved = std::unique_lock{mutex_}]() mutable { moved.unlock(); }}.join();
+TEST_F(OwnLock, is_awaited_by_a_mutex_whose_lock_has_moved_to_another_thread) {
     const auto worker = after_a_wait_begins([moved = std::unique_lock{mutex_}]() mutable { moved.unlock(); });
     const std::lock_guard again{mutex_};
     EXPECT_TRUE(mutex_.held());
-}
-
-TEST_F(OwnLock, is_awaited_by_a_mutex_with_a_limit_from_the_first_time_on) {
-    DistributedMutex mutex{locks_, "k", {.wait_timeout = 1h}};
-    const auto worker = after_a_wait_begins([moved = std::unique_lock{mutex}]() mutable { moved.unlock(); });
-    const std::lock_guard again{mutex};
-    EXPECT_TRUE(mutex.held());
+    EXPECT_EQ(detail_of_last(Event::Kind::waiting), "held by this client");
 }
 
 TEST_F(OwnLock, is_awaited_if_its_guard_has_gone_to_another_thread) {
@@ -139,6 +139,45 @@ TEST_F(OwnLock, around_the_work_is_no_deadlock_for_another_thread) {
     });
     EXPECT_TRUE(other.get());
 }
+
+#if defined(__GLIBC__) && !defined(__SANITIZE_ADDRESS__) && \
+    !defined(__SANITIZE_THREAD__)  // they must be told of fibers
+/// Runs a function on a stack of its own, and on whichever thread resumes it.
+class Fiber {
+  public:
+    explicit Fiber(std::function<void(Fiber&)> body) : body_{std::move(body)} {
+        ::getcontext(&own_);
+        own_.uc_stack = {.ss_sp = stack_.data(), .ss_flags = 0, .ss_size = stack_.size()};
+        own_.uc_link = &resumer_;
+        starting = this;
+        ::makecontext(
+            &own_, [] { starting->body_(*starting); }, 0);
+        resume();
+    }
+
+    void resume() { ::swapcontext(&resumer_, &own_); }
+    void yield() { ::swapcontext(&own_, &resumer_); }
+
+  private:
+    static inline Fiber* starting = nullptr;  // makecontext passes no pointer
+
+    std::function<void(Fiber&)> body_;
+    std::vector<char> stack_ = std::vector<char>(std::size_t{1} << 20U);
+    ucontext_t own_{};
+    ucontext_t resumer_{};
+};
+
+TEST_F(OwnLock, around_the_work_of_a_fiber_is_a_deadlock_only_for_that_fiber) {
+    Fiber first{[&](Fiber& self) {
+        locks_.with_lock("k", {}, [&] {
+            expect_deadlock([&] { return locks_.lock("k", for_ever_); });
+            self.yield();
+        });
+    }};
+    const auto other_thread = after_a_wait_begins([&first] { first.resume(); });
+    const Fiber second{[&](Fiber& /*self*/) { EXPECT_NO_THROW(locks_.with_lock("k", for_ever_, [] {})); }};
+}
+#endif
 
 TEST_F(OwnLock, through_a_second_mutex_is_named_by_the_events_and_the_error) {
     const std::lock_guard outer{mutex_};

@@ -3,10 +3,12 @@
 #include <kunci/clock.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/intrusive_list.hpp>
+#include <kunci/detail/os/call_stack.hpp>
 #include <kunci/detail/this_thread.hpp>
 #include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_holders.hpp>
+#include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
@@ -71,7 +73,7 @@ class HeldLock {
     /// Makes a loss stop `source`. REQUIRES: `stop_token` was not called, and `source` has no callback yet.
     virtual void stop_at_loss(const std::stop_source& source) = 0;
 
-    /// Whether an acquire of `key` with `options` would wait until this lock is released. `key` has the prefix.
+    /// Whether only the release of this lock could let an acquire of `key` with `options` succeed. `key` has the prefix.
     [[nodiscard]] virtual bool blocks_for_ever(std::string_view /*key*/, const LockOptions& /*options*/) {
         return false;
     }
@@ -83,8 +85,8 @@ class HeldLock {
     ~HeldLock() = default;
 };
 
-/// Says that only the calling thread can release some locks of one client, for as long as this object lives. If that
-/// thread waits for one of them without a limit, the call fails with `Errc::would_deadlock`.
+/// Says that some locks of one client are released only when the function that has this object returns. If a call inside
+/// that function waits for one of them without a limit, it fails with `Errc::would_deadlock`.
 class Pin : public ListLink {
   public:
     /// REQUIRES: `pinned` is not empty, and outlives this.
@@ -94,8 +96,16 @@ class Pin : public ListLink {
     }
     ~Pin() { locks.front()->remove_pin(*this); }
 
+    [[nodiscard]] bool is_of_this_thread() const { return thread_ == this_thread(); }
+    /// This is slow. But the thread may have switched to another fiber, while the one with this object goes on elsewhere.
+    [[nodiscard]] bool encloses_caller() const { return os::is_in_call_stack(frame_); }
+
     const std::span<const std::shared_ptr<HeldLock>> locks;
-    const ThreadId thread = this_thread();
+
+  private:
+    const ThreadId thread_ = this_thread();
+    // Not `this`, which AddressSanitizer may have put on the heap.
+    const void* const frame_ = __builtin_frame_address(0);
 };
 
 class KeyWalk;
@@ -128,6 +138,9 @@ class Engine {
 
     /// Makes the next wait for `key` start at the front of its queue. For a caller that has not used its turn.
     virtual void give_first_position(std::string_view key) = 0;
+
+    /// Tells the observer and the caller that the calling thread would wait for its own lock.
+    virtual void report_deadlock(const LockKey& key, std::error_code* error) = 0;
 
     virtual void validate(std::string_view key, const LockOptions& options) const = 0;
     [[nodiscard]] virtual std::string_view key_prefix() const = 0;

@@ -99,6 +99,12 @@ class LockEngine final : public Engine {
         client_->lines.give_first_position(LockKey{key_prefix(), key}.view());
     }
 
+    void report_deadlock(const LockKey& key, std::error_code* error) override {
+        const protocol::Failure failure = protocol::failure_of_deadlock(key.view());
+        client_->notify(protocol::event_of_failed_acquire(key.view(), failure, Duration::zero()));
+        static_cast<void>(report(&failure, error));
+    }
+
     void validate(std::string_view key, const LockOptions& options) const override {
         client_->validate(key, options);
     }
@@ -149,9 +155,8 @@ class LockEngine final : public Engine {
         if (options.wait_timeout != (TimeSpan::max)() || options.cancel.stop_requested() ||
             !client_->pinned_locks().would_deadlock(key.view(), options)) [[likely]]
             return false;
-        const protocol::Failure failure = protocol::failure_of_deadlock(key.view());
-        client_->notify(protocol::event_of_failed_acquire(key.view(), failure, Duration::zero()));
-        return !report(&failure, error);
+        report_deadlock(key, error);
+        return true;
     }
 
     /// Only the exception reports the holder's TTL. Finding that out may cost a command.

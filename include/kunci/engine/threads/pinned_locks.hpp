@@ -2,7 +2,6 @@
 
 #include <kunci/detail/algo.hpp>
 #include <kunci/detail/intrusive_list.hpp>
-#include <kunci/detail/this_thread.hpp>
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/lock_options.hpp>
 
@@ -23,13 +22,14 @@ class PinnedLocks {
         pin.leave_list();
     }
 
-    /// Whether the calling thread would wait for ever for a lock that only it can release. `key` has the prefix.
+    /// Whether a wait without a limit would be for a lock that is released only after it. `key` has the prefix.
     [[nodiscard]] bool would_deadlock(std::string_view key, const LockOptions& options) const {
         const auto blocks = [&](const auto& held) { return held->blocks_for_ever(key, options); };
         bool would = false;
         const std::lock_guard lock{mutex_};
         pins_.for_each([&](const Pin& pin) {
-            would = would || (pin.thread == this_thread() && algo::any_of(pin.locks, blocks));
+            would = would ||
+                    (pin.is_of_this_thread() && algo::any_of(pin.locks, blocks) && pin.encloses_caller());
         });
         return would;
     }
