@@ -8,7 +8,6 @@ set(released_without_redis
     27c95ef_options.cpp
     27c95ef_own_connection.cpp
     27c95ef_testing.cpp
-    9e9e210_assert.cpp
     9e9e210_options.cpp
     aa1be34_own_clock.cpp
     aa1be34_own_connection.cpp
@@ -60,7 +59,8 @@ set(released_with_redis
     c5b4313_storage.cpp)
 # These are compiled alone and without kunci::compiled, as all programs of 0.1.0 were.
 set(released_header_only
-    27c95ef_headers.cpp)
+    27c95ef_headers.cpp
+    9e9e210_assert.cpp)
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.cpp" ${released_without_redis} ${released_with_hiredis}
     ${released_with_redis} ${released_header_only})
 
