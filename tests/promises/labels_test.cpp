@@ -43,6 +43,22 @@ TEST_P(Labels, go_to_each_key_of_a_guard) {
     for (const std::string& key : keys) EXPECT_EQ(reader->holders(key).list.at(0).label, "transfer 7") << key;
 }
 
+TEST_P(Labels, that_look_like_the_words_of_the_protocol_are_only_text) {
+    Client locks = client();
+    Client writer = client();
+    for (const char* label : {"GET /tables/next waiter", "next waiter", "released", "a/released", "*3/x"}) {
+        Guard guard = locks.lock("k", {.ttl = 5min, .wait_timeout = 10s, .label = label});
+        auto next = std::async(std::launch::async, [&] {
+            return writer.lock("k", {.wait_timeout = 1min, .limit = 1}).release();
+        });
+        ASSERT_TRUE(poll_until([&] { return has_queue(); }, in_the_end));
+        EXPECT_TRUE(guard.release()) << label;
+        EXPECT_TRUE(next.get()) << label;
+        ASSERT_TRUE(poll_until([&] { return !has_queue(); }, in_the_end) &&
+                    servers_.all_lose("k", in_the_end));
+    }
+}
+
 TEST_P(Labels, stay_with_their_calls_when_those_wait_in_one_line) {
     Client other = client();
     Guard first = other.lock("k", {.ttl = 5min, .limit = 1});

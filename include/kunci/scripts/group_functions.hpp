@@ -76,7 +76,7 @@ end
 -- `hand_over` knows no groups, and reserves the whole key. This turns that into a member.
 local function make_group(group)
   local owner = group.owner
-  if limit_of(owner) == 1 or owner:sub(-#NEXT_WAITER) ~= NEXT_WAITER then return end
+  if limit_of(owner) == 1 or owner:match('/.*') ~= NEXT_WAITER then return end
   local left = redis.call('pttl', group.key)
   redis.call('pexpire', group.key, left) -- changes nothing, but fails before the reservation is lost
   redis.call('del', group.key)

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/token_kind.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 
 #include <string_view>
@@ -39,6 +40,10 @@ namespace kunci::scripts {
 /// of kunci shows a reserved lock as held by "next waiter". The kind of a shared token stands before the suffix.
 /// The digest leaves out the token's label, because the callers of a line share one name and may differ in their labels.
 inline constexpr std::string_view waiter_suffix = "/next waiter";
+/// Whether `text` has the form of a waiter's name or of a reservation. A label may have slashes, and end in the suffix.
+[[nodiscard]] constexpr bool is_name_of_waiter(std::string_view text) {
+    return text.substr(kunci::detail::without_label(text).size()) == waiter_suffix;
+}
 /// A client's channel is this prefix and its id. A message is "turn", "gap", "first" or "near", the waiter's
 /// name, and the lock key, with a space between them.
 inline constexpr std::string_view channel_prefix = "kunci:";

@@ -200,7 +200,7 @@ local function reply_to(queue, waiter, owner, look_in)
   if not waiter.passes_on then
     if will_notify(queue, owner) then
       outlook = HOLDER_NOTIFIES
-    elseif owner:sub(-#NEXT_WAITER) ~= NEXT_WAITER then
+    elseif owner:match('/.*') ~= NEXT_WAITER then
       outlook = NO_MESSAGE
     end
   end
@@ -247,7 +247,7 @@ return reply_to(queue, me, not is_shared and owner or '', redis.call('pttl', KEY
 ///
 /// KEYS 3 and 4 are named only for the server to see them. In a half-moved slot, the script would otherwise make
 /// them on the target while the source has them, and MIGRATE would fail.
-inline constexpr Script queue_up{queue_up_text, "7ce3217217bcec332b5b9a736bb57c0cbc63d106", 4};
+inline constexpr Script queue_up{queue_up_text, "58f586b97d7797700ab81383d05956aeeba8ec89", 4};
 
 inline constexpr auto hand_over_text = joined(
     R"lua(-- KEYS: the lock, and its mark of waiters; then, or both missing, the other keys of its queue

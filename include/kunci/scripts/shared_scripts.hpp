@@ -130,7 +130,7 @@ return {1, time_left or -2, number, now, permits}
 /// - All members get the fencing token of their group. The first that asks for one draws it.
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
-inline constexpr Script shared_claim{shared_claim_text, "e1a15e320b83c40e0fcaca266e7bf14774316a8d", 1};
+inline constexpr Script shared_claim{shared_claim_text, "26d9d55bc623134a7c9f3a8bdd9864fc89f046b2", 1};
 
 inline constexpr auto shared_refresh_text = joined(R"lua(-- KEYS: the lock
 -- ARGV: the token, and the ttl in ms
@@ -183,8 +183,8 @@ end
 )lua",
     limit_function, member_functions, stand_in_function, R"lua(
 local holders = open_group(lock)
-local is_waiter = token:sub(-#NEXT_WAITER) == NEXT_WAITER
 local has_held = left_of(holders, token)
+local is_waiter = not has_held and token:match('/.*') == NEXT_WAITER -- that could also be a label
 local ended_last = has_held and holders.last == token
 if has_held and keep_for then
   redis.call('zrem', lock, '@' .. token) -- ZADD passes under OOM only after another write
@@ -211,7 +211,7 @@ return not has_held and 0 or has_moved and 2 or 1
 )lua");
 
 /// Removes a holder, a waiter or its reservation, and lets the next waiters in.
-inline constexpr Script shared_release{shared_release_text, "d5358cd609816926573ac27a68197df2fb3c67c5", 1};
+inline constexpr Script shared_release{shared_release_text, "f295ff7fd34e6e2a7be80b6d0821d5e803e54531", 1};
 
 inline constexpr auto shared_queue_up_text =
     joined(queue_up_arguments, clock_function, name_constants, digest_function, intent_constants,
@@ -239,6 +239,6 @@ return reply_to(waiters, me, holders.owner or '', look_in)
 )lua");
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
-inline constexpr Script shared_queue_up{shared_queue_up_text, "7507e13941f7508f171a1445b42beb7081de2abd", 4};
+inline constexpr Script shared_queue_up{shared_queue_up_text, "01e7811ed0e1f0bae973e8c20157bf2acfef882d", 4};
 
 }  // namespace kunci::scripts

@@ -92,7 +92,7 @@ class GroupTwin {
 
     void make_group() {
         KUNCI_ASSERT(owner.has_value());
-        if (limit_of(*owner) == 1 || !owner->ends_with(scripts::waiter_suffix)) return;
+        if (limit_of(*owner) == 1 || !scripts::is_name_of_waiter(*owner)) return;
         const double left = lua_.call_number("pttl", {lock_});
         call("del", {lock_});
         put(place_of(*owner), ms + left);

@@ -164,8 +164,7 @@ class WaiterTwin {
     [[nodiscard]] double outlook_of(const QueueTwin& queue, const std::string& owner) const {
         if (passes_on_) return of_waiter("PASSED_ON");
         if (will_notify(queue, owner)) return of_waiter("HOLDER_NOTIFIES");
-        return owner.ends_with(scripts::waiter_suffix) ? of_waiter("BETWEEN_HOLDERS")
-                                                       : of_waiter("NO_MESSAGE");
+        return scripts::is_name_of_waiter(owner) ? of_waiter("BETWEEN_HOLDERS") : of_waiter("NO_MESSAGE");
     }
 
     const ScriptWorld& lua_;

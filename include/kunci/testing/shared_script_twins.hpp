@@ -125,11 +125,10 @@ inline Reply shared_refresh_twin(const ScriptWorld& lua) {
 
 /// The function that `shared_release` runs with `pcall`. Returns false if it has failed.
 [[nodiscard]] inline bool move_queue_of_group(const ScriptWorld& lua, GroupTwin& group,
-                                              const std::string& token, bool ended_last) {
+                                              const std::string& token, bool leaves, bool ended_last) {
     try {
         group.remove_dead();
         GroupQueueTwin queue{lua, group};
-        const bool leaves = token.ends_with(scripts::waiter_suffix);
         const bool has_news = (leaves && queue.name_at(0) == token) || (ended_last && group.first_end());
         if (leaves) queue.drop(token);
         if (queue.let_in(std::nullopt)) return true;
@@ -148,10 +147,11 @@ inline Reply shared_release_twin(const ScriptWorld& lua) {
     const bool was_member = lua.try_call("zscore", {lua.key(1), token}).is(Reply::Kind::string);
     const bool ended_last = has_held && group.ends_with(token);
     if (has_held && lua.argument(2)) group.put(stand_in(token, "/released"), group.ms + lua.number(2));
-    if (!group.owner) group.remove(token.ends_with(scripts::waiter_suffix) ? place_of(token) : token);
+    const bool leaves = !has_held && scripts::is_name_of_waiter(token);
+    if (!group.owner) group.remove(leaves ? place_of(token) : token);
     bool has_waiter = lua.key(2) && holds(lua.try_call("get", {lua.key(2)}), "1");
     if (has_waiter) {
-        has_waiter = move_queue_of_group(lua, group, token, ended_last);
+        has_waiter = move_queue_of_group(lua, group, token, leaves, ended_last);
     } else if (was_member && lua.key(4) && !lua.argument(2) && group.is_free()) {
         const double quiet = QueueTwin::number_in(lua.try_call("hget", {lua.key(4), "quiet"}).text());
         const double life = (std::max)(QueueTwin::gap_length, std::floor(quiet / 1000 - group.ms));

@@ -63,7 +63,7 @@ class Ghosts final : public Network::Observer {
             !scripts::shared_release.is_named_by(script))
             return;
         const std::string_view token = token_in(command);
-        if (token.ends_with(scripts::waiter_suffix)) return;  // a reservation is short-lived anyway
+        if (scripts::is_name_of_waiter(token)) return;  // a reservation is short-lived anyway
         if (released_.find(token) != released_.end()) return;
         // A client that was paused until just now may have started this release long ago.
         const Duration paused_until = link.machine->paused_until;

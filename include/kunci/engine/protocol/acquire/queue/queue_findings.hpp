@@ -41,7 +41,7 @@ namespace kunci::protocol {
 
 /// Whether the release only takes a waiter out of the queue. The queue itself then tells the next waiter.
 [[nodiscard]] inline bool only_leaves_queue(const Lease& lease) {
-    return lease.token().ends_with(scripts::waiter_suffix);
+    return scripts::is_name_of_waiter(lease.token());
 }
 
 }  // namespace kunci::protocol
