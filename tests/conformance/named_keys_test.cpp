@@ -18,6 +18,7 @@
 namespace kunci::test::script_bench::named_keys {
 
 constexpr std::string_view rule_of_dragonfly = R"lua(
+local _VERSION = 'Lua 5.4'
 local real = redis
 local function checked(call)
   return function(command, key, ...)

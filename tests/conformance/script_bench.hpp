@@ -88,7 +88,7 @@ struct Stored {
 /// Lua that goes in front of a script, and gives it a clock that the test moves. The first argument is the time in
 /// microseconds. The first key is a hash of the expiries, which the server itself never gets.
 ///
-/// It also has a rule of Dragonfly: a key must be named. Only a lone release may break it, and the test for that rule.
+/// It also has a rule of Dragonfly: a key must be named. Only a lone release may break it.
 inline constexpr std::string_view clock_of_test = R"lua(
 local real, spread, expiries, micros = redis, table.unpack or unpack, KEYS[1], ARGV[1]
 local KEYS, ARGV, millis = {spread(KEYS, 2)}, {spread(ARGV, 2)}, tonumber(micros:sub(1, -4))
@@ -112,7 +112,7 @@ local function timed(call)
   return function(command, key, ...)
     if command == 'time' then return {micros:sub(1, -7), micros:sub(-6)} end
     if command == 'publish' then return call(command, key, ...) end
-    local is_named = #KEYS == 2 or key:find('.waiters:')
+    local is_named = #KEYS == 2
     for _, each in ipairs(KEYS) do is_named = is_named or each == key end
     assert(is_named, 'undeclared key')
     local exists = real.call('exists', key) == 1

@@ -26,6 +26,17 @@ TEST(QueueUpkeep, most_polls_write_nothing) {
     EXPECT_EQ(queue_on(server).size(), 1U);
 }
 
+TEST(QueueUpkeep, polls_need_no_right_beyond_the_documented_keys) {
+    const RedisServer server;
+    server.command({"ACL", "SETUSER", "app", "on", ">secret", "+@all", "~lock:k", "~waiters:{lock:k}",
+                    "~waiters-order:{lock:k}", "~waiters-alive:{lock:k}"});
+    server.command({"ACL", "SETUSER", "app", "allchannels"});  // Redis 6.0 refuses it, and needs none
+    const LockGuard guard = client(server).lock("k");
+    Queued waiters{server};
+    waiters.add(client(scheme() + "app:secret@127.0.0.1:" + std::to_string(server.port())), polling);
+    EXPECT_TRUE(texts_of(server.command({"ACL", "LOG"})).empty());
+}
+
 TEST(QueueUpkeep, overdue_entries_leave_from_any_place) {
     const RedisServer server;
     server.command({"SET", "lock:k", "foreign"});

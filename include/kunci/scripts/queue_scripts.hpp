@@ -166,9 +166,9 @@ local function has_notify_flag(token)
 end
 
 -- Dragonfly does not allow that. There, a holder that has not waited cannot move the queue.
--- The name that tests it begins and ends as the mark does, so it has the same slot and ACL pattern.
+-- The test uses a name that an ACL may deny. So the servers with the Lua of Redis are spared it.
 local function may_use_unnamed_keys(queue)
-  return (pcall(redis.call, 'pttl', queue.mark .. queue.mark))
+  return _VERSION == 'Lua 5.1' or pcall(redis.call, 'pttl', queue.mark .. queue.mark)
 end
 
 -- Returns whether a message will say when the lock is released.
@@ -247,7 +247,7 @@ return reply_to(queue, me, not is_shared and owner or '', redis.call('pttl', KEY
 ///
 /// KEYS 3 and 4 are named only for the server to see them. In a half-moved slot, the script would otherwise make
 /// them on the target while the source has them, and MIGRATE would fail.
-inline constexpr Script queue_up{queue_up_text, "58f586b97d7797700ab81383d05956aeeba8ec89", 4};
+inline constexpr Script queue_up{queue_up_text, "a94ed9b8567ec42ade218ee72774397ece8e4b84", 4};
 
 inline constexpr auto hand_over_text = joined(
     R"lua(-- KEYS: the lock, and its mark of waiters; then, or both missing, the other keys of its queue

@@ -239,6 +239,6 @@ return reply_to(waiters, me, holders.owner or '', look_in)
 )lua");
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
-inline constexpr Script shared_queue_up{shared_queue_up_text, "01e7811ed0e1f0bae973e8c20157bf2acfef882d", 4};
+inline constexpr Script shared_queue_up{shared_queue_up_text, "35c3441e8afa9277df39f1ac00863f2bbac7186b", 4};
 
 }  // namespace kunci::scripts

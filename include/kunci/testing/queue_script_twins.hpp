@@ -141,11 +141,6 @@ class WaiterTwin {
         }
     }
 
-    [[nodiscard]] bool may_use_unnamed_keys() const {
-        return !lua_.try_call("pttl", {std::string{*lua_.key(2)}.append(*lua_.key(2))})
-                    .is(Reply::Kind::error);
-    }
-
     [[nodiscard]] bool will_notify(const QueueTwin& queue, const std::string& owner) const {
         using kunci::detail::notifies_at_release;
         if (owner.empty()) {
@@ -157,7 +152,7 @@ class WaiterTwin {
         }
         const std::string teller = queue.field("teller");
         const auto digest = scripts::sha1_hex(kunci::detail::without_label(owner));
-        return (notifies_at_release(owner) && may_use_unnamed_keys()) || teller == owner ||
+        return notifies_at_release(owner) || teller == owner ||
                (teller.size() >= 32 && teller.compare(16, 16, digest.data(), 16) == 0);
     }
 
