@@ -8,6 +8,7 @@
 #include "support/recording_observer.hpp"
 #include "support/sentinel_group.hpp"
 #include "support/slack.hpp"
+#include "support/stand_in.hpp"
 
 #include <gtest/gtest.h>
 
@@ -64,6 +65,15 @@ TEST_F(UnsafeSettings, stay_unknown_without_the_right_to_info) {
     auto locks = client(server, observed_);
     hold(locks);
     EXPECT_EQ(observer_.count(Kind::unsafe_setting) + observer_.count(Kind::refresh_failed), 0U);
+}
+
+TEST_F(UnsafeSettings, are_found_where_only_a_client_may_call_info) {
+    const StandIn hosted{{{"INFO", Reply::string("# Memory\r\nmaxmemory_policy:volatile-lru\r\n")}},
+                         {"--rename-command", "INFO", "not-for-scripts"}};
+    auto locks = client(hosted.url(), observed_);
+    hold(locks);
+    ASSERT_EQ(observer_.count(Kind::unsafe_setting), 1U);
+    EXPECT_TRUE(mentions(details_of(Kind::unsafe_setting)[0], "volatile-lru"));
 }
 
 TEST_F(UnsafeSettings, are_found_on_a_server_that_has_restarted_with_them) {

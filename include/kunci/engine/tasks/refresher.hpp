@@ -3,7 +3,6 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
-#include <kunci/engine/protocol/queries/server_settings.hpp>
 #include <kunci/engine/protocol/refresh/refresh_queue.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/engine/tasks/timer_queue.hpp>
@@ -69,10 +68,8 @@ class Refresher : public TimerQueue<protocol::Refreshable> {
         SettingsCheck* settings = watched_->settings();
         all_known_at_ = settings != nullptr ? settings->all_known_at() : (TimePoint::max)();
         if (settings == nullptr || watched_->refuses_scripts(refresh->node)) return;
-        const auto server = settings->begin_asking(*refresh, watched_->new_server_at());
-        if (!server) return;
-        held_back_ =
-            std::exchange(refresh, protocol::ServerSettings::question(*refresh, first_question_id + *server));
+        auto question = settings->begin_asking(*refresh, first_question_id, watched_->new_server_at());
+        if (question) held_back_ = std::exchange(refresh, std::move(question));
     } catch (
         const std::exception&) {  // NOLINT(bugprone-empty-catch): out of memory; the refresh matters more
     }

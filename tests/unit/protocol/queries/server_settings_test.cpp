@@ -47,6 +47,15 @@ TEST_F(ServerSettingsTest, take_an_error_for_no_policy) {
     EXPECT_EQ(settings_.likely_cause_of_loss(0, missing_, 30s), "");
 }
 
+TEST_F(ServerSettingsTest, are_read_from_a_plain_info_if_no_script_may_call_that) {
+    answer(Reply::integer(0));
+    answer(Reply::string("maxmemory:0\r\nmaxmemory_policy:volatile-lru\r\n"));
+    EXPECT_TRUE(settings_.take_warnings().empty());
+    ASSERT_TRUE(settings_.begin_asking(0, "k", now_ + 1ms));
+    settings_.note_answer(0, "host:1/0", Reply::string("maxmemory_policy:volatile-lru\r\n"), now_);
+    EXPECT_TRUE(mentions(settings_.take_warnings().at(0).words, "volatile-lru"));
+}
+
 TEST_F(ServerSettingsTest, blame_eviction_only_for_a_missing_key) {
     answer(Reply::string("allkeys-lru"));
     const auto warnings = settings_.take_warnings();

@@ -3,6 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/connection/server_info.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
@@ -34,9 +35,10 @@ class ServerSettings {
         std::string words;
     };
 
-    /// The question to send just before `refresh`. Its answer is then known if that finds the key missing.
-    [[nodiscard]] static Request question(const Request& refresh, std::uint64_t id) {
-        const auto make = [&] {
+    /// The question for `server`, to send just before `refresh`. Its answer is then known if that finds the key missing.
+    [[nodiscard]] Request question(std::size_t server, const Request& refresh, std::uint64_t id) const {
+        const auto make = [&]() -> Command {
+            if (servers_.at(server).needs_plain_info) return Command{"INFO"}.make_urgent();
             Command command = scripts::call(scripts::eviction_policy, scripts::Form::text);
             command.add_key(refresh.command.routing_key()).make_urgent();
             return command;
@@ -79,10 +81,12 @@ class ServerSettings {
         const Reply& reply = outcome.reply();
         if (reply.is(Reply::Kind::error) && !detail::interpret_any_error(reply.text()).permanent)
             return;  // as LOADING
+        // Redis Cloud and Redis Software allow INFO only outside scripts, and evict by default.
+        if (reply.is(Reply::Kind::integer) && !std::exchange(asked.needs_plain_info, true)) return;
         asked.known_at = now;
-        const bool evicts =
-            reply.is(Reply::Kind::string) && !reply.text().empty() && reply.text() != "noeviction";
-        asked.evicting_policy = evicts ? kunci::detail::printable(reply.text()) : std::string{};
+        const std::string_view policy = policy_in(reply, asked.needs_plain_info);
+        const bool evicts = !policy.empty() && policy != "noeviction";
+        asked.evicting_policy = evicts ? kunci::detail::printable(policy) : std::string{};
         if (!evicts || std::exchange(has_warned_of_eviction_, true)) return;
         warnings_.push_back(
             {asked.address, "the server of " + asked.key +
@@ -126,10 +130,19 @@ class ServerSettings {
     struct Server {
         std::optional<TimePoint> known_at;  // max: it is never asked again
         bool is_being_asked = false;
+        bool needs_plain_info = false;
         std::string address;
         std::string key;  // it tells the masters of a cluster apart, which have one address
         std::string evicting_policy;
     };
+
+    /// Empty if there is none, or no memory limit. A hosted server may not tell its limit, but has one.
+    [[nodiscard]] static std::string_view policy_in(const Reply& reply, bool is_plain_info) {
+        if (!reply.is(Reply::Kind::string)) return {};
+        if (!is_plain_info) return reply.text();
+        if (info_field(reply.text(), "maxmemory") == "0") return {};
+        return info_field(reply.text(), "maxmemory_policy").value_or("");
+    }
 
     /// The sentinels take up to 3 s to elect and promote. The guide advises a ttl of three times the result.
     [[nodiscard]] Duration length_of_failover() const { return failover_delay_ + std::chrono::seconds{3}; }

@@ -12,6 +12,7 @@
 
 #include <atomic>
 #include <cstddef>
+#include <cstdint>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -28,13 +29,16 @@ class SettingsCheck {
     explicit SettingsCheck(Transport& nodes) : nodes_{nodes} {}
     void leave_to_parent() noexcept {}
 
-    /// Returns the number of the server of `refresh` if the caller must send it the question first.
-    [[nodiscard]] std::optional<std::size_t> begin_asking(const protocol::Request& refresh,
-                                                          TimePoint new_server_at) {
+    /// Returns the question that the caller must send before `refresh`, if any. Its id is `first_id` plus the number of
+    /// its server.
+    [[nodiscard]] std::optional<protocol::Request> begin_asking(const protocol::Request& refresh,
+                                                                std::uint64_t first_id,
+                                                                TimePoint new_server_at) {
         const std::string_view key = refresh.command.routing_key();
         const std::size_t server = server_of(nodes_, refresh.node, key);
         const std::lock_guard lock{mutex_};
-        return settings_.begin_asking(server, key, new_server_at) ? std::optional{server} : std::nullopt;
+        if (!settings_.begin_asking(server, key, new_server_at)) return std::nullopt;
+        return settings_.question(server, refresh, first_id + server);
     }
 
     /// See `protocol::ServerSettings::all_known_at`.
