@@ -213,7 +213,7 @@ class LockOperations {
     /// `work` runs on this thread. It takes a `std::stop_token`, and may take a `const LockGuard&` after it. It must
     /// return when the token stops, which is at a loss, at the cancellation, and in a forked child. The token also stops
     /// when `work` has ended. After a loss, the call waits for the lock again. It waits without a limit, whatever
-    /// `LockOptions::wait_timeout` says, and so outlasts an outage.
+    /// `LockOptions::wait_timeout` says. So it outlasts an outage, and an unknown error of a server that has worked.
     ///
     /// It returns after the cancellation, or if `work` returns with the lock still held. It throws what `work` throws,
     /// and an `Error` that waiting cannot cure, such as a wrong password. It has released the lock by then. But an

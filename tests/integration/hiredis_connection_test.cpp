@@ -1078,6 +1078,7 @@ TEST(Login, tells_the_refusals_of_a_server_apart) {
     EXPECT_EQ(classify_refusal("AUTH", "WRONGPASS invalid"), Errc::wrong_password);
     EXPECT_EQ(classify_refusal("AUTH", "ERR invalid password"), Errc::not_permitted);
     EXPECT_EQ(classify_refusal("AUTH", "ERR max number of clients reached"), Errc::too_many_clients);
+    EXPECT_EQ(classify_refusal("AUTH", "ERR max requests limit exceeded. Limit: 9"), Errc::server_refused);
     EXPECT_EQ(classify_refusal("AUTH", "BUSY Redis is busy"), Errc::script_running);
     EXPECT_EQ(classify_refusal("AUTH", "DENIED Redis is running in protected mode"), Errc::not_permitted);
     EXPECT_EQ(classify_refusal("SELECT", "NOPERM this user has no permissions"), Errc::acl_denied);

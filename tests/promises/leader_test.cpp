@@ -1,6 +1,9 @@
 // run_as_leader: one leads at a time, steps down at a loss or a cancellation, and stands again after a loss.
 #include "fixture.hpp"
+#include "support/stand_in.hpp"
 
+#include <algorithm>
+#include <deque>
 #include <future>
 
 namespace kunci::test::promises::leader {
@@ -87,6 +90,36 @@ TEST_P(Leader, steps_down_in_an_outage_and_leads_again_after_it) {
     servers_.restart();
     EXPECT_TRUE(candidate.begins_term(2));
     candidate.cancel();
+}
+
+TEST_P(Leader, and_its_standby_outlast_an_unknown_error_and_report_it) {
+    std::atomic<bool> is_used_up = false;
+    const auto meter = [&](const std::string& /*request*/) {
+        return is_used_up ? std::optional{Reply::error("ERR the plan is used up")} : std::nullopt;
+    };
+    std::deque<StandIn> hosts;
+    std::vector<std::string> urls;
+    while (urls.size() < servers_.size()) urls.push_back(hosts.emplace_back(StandIn::Rule{meter}).url());
+    {
+        Candidate leader{client_of(urls, observed()), {.ttl = 1500ms}};
+        ASSERT_TRUE(leader.begins_term(1));
+        Candidate standby{client_of(urls, observed()), {.ttl = 1500ms}};
+        ASSERT_TRUE(somebody_waits());
+
+        is_used_up = true;
+        ASSERT_TRUE(leader.steps_down(1));
+        const auto has_the_words = [](const auto& each) {
+            return each.event.kind == Kind::trouble && mentions(each.detail, "the plan is used up");
+        };
+        ASSERT_TRUE(poll_until([&] { return std::ranges::count_if(observer_.seen(), has_the_words) >= 2; },
+                               in_the_end));
+        const int terms = leader.terms() + standby.terms();
+        is_used_up = false;
+        EXPECT_TRUE(poll_until([&] { return leader.terms() + standby.terms() > terms; }, in_the_end));
+        EXPECT_NO_THROW(leader.cancel());
+        EXPECT_NO_THROW(standby.cancel());
+    }
+    runtime_->end();  // an event loop may still have the connections
 }
 
 TEST_P(Leader, resigns_when_its_work_returns) {

@@ -29,6 +29,7 @@ struct LineScript {
     TimePoint now{std::chrono::hours{1}};
     protocol::QueueNews news{protocol::Channel{"0123456789abcdef"}, 1};
     std::optional<protocol::Line> line;
+    bool server_has_worked = false;
     int tokens = 0;
     std::vector<std::string> left;            ///< The names that have left the queue.
     std::vector<protocol::Lease> given_back;  ///< To the background.
@@ -96,6 +97,7 @@ class CallerScript : protocol::Caller::Owner {
 
     void wake() noexcept override { ++wakes; }
     bool may_send(bool /*is_routine*/) override { return true; }
+    bool server_has_worked() const override { return client_.server_has_worked; }
     kunci::detail::SmallBytes<40> new_token() override {
         std::string token = std::to_string(++client_.tokens);
         token.insert(0, kunci::detail::token_digits - token.size(), 'a');

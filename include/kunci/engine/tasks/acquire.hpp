@@ -87,8 +87,10 @@ class Acquire final : protocol::Caller::Owner {
     /// At the end, the lock is granted unless there is a `failure()`, or the task was cancelled.
     [[nodiscard]] std::optional<TimePoint> advance() {
         if (!machines_ && !pump_.has_requests() && has_caller_ &&
-            shortcut_->is_granted_by(outcome_.get(), now())) [[likely]]
+            shortcut_->is_granted_by(outcome_.get(), now())) [[likely]] {
+            client_.state.note_working();
             return std::nullopt;
+        }
         return go_on();
     }
 
@@ -284,6 +286,7 @@ class Acquire final : protocol::Caller::Owner {
         if (!m.membership.note()) client_.state.do_without_queue();
         m.caller.go_on(now());
         const protocol::WaitReport& report = m.caller.report();
+        if (report.refused() || m.caller.state() == State::granted) client_.state.note_working();
         if (m.caller.is_over() || m.caller.is_in_step() || report.refused() || !client_.has_observer())
             return;
         if (!m.troubles.is_news(report.verdict().code, now())) return;
@@ -324,6 +327,7 @@ class Acquire final : protocol::Caller::Owner {
     // What `protocol::Caller` needs:
     void wake() noexcept override { pump_.signal(); }
     bool may_send(bool is_routine) override { return pump_.may_poll(is_routine); }
+    bool server_has_worked() const override { return client_.state.has_worked(); }
     SmallBytes<40> new_token() override {
         return SmallBytes<40>{random_token(label_of(token_.view())).view()};
     }

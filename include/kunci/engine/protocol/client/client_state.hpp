@@ -135,6 +135,12 @@ class ClientState {
         if (terms.heeds_queue()) terms.queue_node = static_cast<std::uint8_t>(queue_node_.at(now));
     }
 
+    /// Whether the servers have ever granted or refused this client a lock.
+    [[nodiscard]] bool has_worked() const { return has_worked_.load(std::memory_order_relaxed); }
+    void note_working() {
+        if (!has_worked()) has_worked_.store(true, std::memory_order_relaxed);
+    }
+
     /// Call before `learn_from`, if the wait has had a position in the queue. See `LeaseTerms::lacks_messages`.
     void note_position_in_queue() {
         if (lacks_messages_) hand_off_.store(true, std::memory_order_relaxed);
@@ -291,6 +297,8 @@ class ClientState {
     std::atomic<kunci::detail::NodeSet> unprobed_;
     std::atomic<bool> has_shared_{false};
     std::atomic<bool> has_asked_{false};
+    // Relaxed: it guards no other data.
+    std::atomic<bool> has_worked_{false};
     // Relaxed: it is an estimate. An old one can cost a second round trip for a fencing token.
     std::atomic<Duration> time_of_day_;
 };

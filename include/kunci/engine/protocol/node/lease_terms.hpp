@@ -141,6 +141,7 @@ struct RetryPolicy {
     Duration retry_interval = std::chrono::milliseconds{50};
 
     [[nodiscard]] bool once() const { return wait_timeout == Duration::zero(); }
+    [[nodiscard]] bool is_unlimited() const { return !once() && ends_at() == (TimePoint::max)(); }
 
     /// When the wait ends. `TimePoint::max()` if `once()`: then only the timeout of each try applies.
     [[nodiscard]] TimePoint ends_at() const {

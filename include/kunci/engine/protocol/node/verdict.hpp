@@ -168,7 +168,7 @@ namespace detail {
                 .code = *code,
                 .detail = text + " (from a proxy, about the server behind it)"};
     }
-    // Any other error may follow a write. It ends a wait, because nothing says that it will pass.
+    // Any other error may follow a write. It ends most waits, because nothing says that it will pass.
     return {Verdict::Answer::unknown, Errc::server_refused, true, text, std::string{word}, {}};
 }
 

@@ -44,6 +44,8 @@ inline constexpr std::string_view trying_wait = "WAIT for acknowledged_by";
         return group_of(*away) == Errc::unreachable ? *away : Errc::unreachable;
     if (const auto refused = connection_refusal(text)) return *refused;
     if (text.starts_with("ERR WAIT cannot be used with ")) return Errc::read_only;  // "... replica instances"
+    // Upstash answers the login too with this, while a quota is used up.
+    if (text.find(" limit exceeded") != std::string_view::npos) return Errc::server_refused;
     // The server lacks the command, permanently.
     if (step == asking_for_uptime || step == trying_wait || step == "ROLE") return Errc::misconfigured;
     if (word == "ERR" && step == "AUTH") return Errc::not_permitted;

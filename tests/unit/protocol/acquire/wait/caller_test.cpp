@@ -81,6 +81,27 @@ TEST(LoneCaller, without_patience_asks_once) {
     EXPECT_EQ(a.elapsed(), 0ms);
 }
 
+TEST(LoneCaller, outlasts_an_unknown_error_only_without_a_limit_and_on_a_server_that_has_worked) {
+    const auto run = [](Attempt& a, bool has_worked, const char* error) {
+        a.server_has_worked = has_worked;
+        return a.run([&](const Request&, TimePoint now) {
+            return now < a.start + 1min ? LeaseScript::error(error) : LeaseScript::claimed();
+        });
+    };
+    Attempt standby{Duration::max()};
+    EXPECT_EQ(run(standby, true, "ERR quota"), Result::granted);
+    EXPECT_LE(standby.asked.size(), 20U);
+    EXPECT_LE(standby.elapsed(), 1min + 8s);
+
+    Attempt limited{1h};
+    EXPECT_EQ(run(limited, true, "ERR quota"), Result::failed);
+    Attempt new_client{Duration::max()};
+    EXPECT_EQ(run(new_client, false, "ERR quota"), Result::failed);
+    Attempt forbidden{Duration::max()};
+    EXPECT_EQ(run(forbidden, true, "NOPERM no"), Result::failed);
+    EXPECT_EQ(limited.asked.size() + new_client.asked.size() + forbidden.asked.size(), 3U);
+}
+
 TEST(LoneCaller, waits_exactly_as_long_as_it_was_told) {
     for (const Duration wait : {Duration{1ms}, Duration{30ms}, Duration{333ms}, Duration{1s}}) {
         Attempt a{wait};

@@ -5,6 +5,7 @@
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -37,6 +38,9 @@ namespace kunci::protocol {
     const bool has_named_queue =
         verb == Verb::claim ? manner != Manner::ignores_queue : is_release && hands_over(node, terms);
     const Verdict& said = node.exchange.verdict();
+    // An unknown error that the plain form gets too was not about the queue, and may pass.
+    if (!has_named_queue && said.permanent && said.code == Errc::server_refused)
+        node.hand_over = LeaseNode::HandOver::possible;
     if (!has_named_queue || !said.in_reply || !(said.permanent || said.is_slot_moving())) return false;
     node.hand_over = said.permanent ? LeaseNode::HandOver::refused : LeaseNode::HandOver::slot_moving;
     node.due = now;

@@ -56,6 +56,8 @@ class Caller {
         virtual void wake() noexcept = 0;
         /// See `tasks::Pump::may_poll`.
         [[nodiscard]] virtual bool may_send(bool is_routine) = 0;
+        /// See `ClientState::has_worked`.
+        [[nodiscard]] virtual bool server_has_worked() const = 0;
         [[nodiscard]] virtual kunci::detail::SmallBytes<40> new_token() = 0;
         /// These two leave their work to the background.
         virtual void give_back(Lease& spent) = 0;
@@ -205,7 +207,7 @@ class Caller {
     void hear(const WaitReport& report, std::size_t steps) {
         attempts_ += steps;
         report_.hear(report, steps);
-        if (steps != 0 && report.is_permanent()) become(State::given_up);
+        if (steps != 0 && is_final(report)) become(State::given_up);
     }
 
     /// Gives up if the wait is over. Each wait gets at least one result.
@@ -256,7 +258,7 @@ class Caller {
     /// Call after a step that has not got the lock. A temporary failure does not end the wait.
     void end_attempt() {
         report_.note(found(), verdict(), was_cut_off());
-        const bool is_hopeless = report_.is_permanent() || (policy_.once() && found() == LeaseTry::failed);
+        const bool is_hopeless = is_final(report_) || (policy_.once() && found() == LeaseTry::failed);
         become(is_hopeless || ended_at_ >= policy_.ends_at() ? State::given_up : State::standing);
     }
 
@@ -291,6 +293,8 @@ class Caller {
     }
     /// When to go on after a failure. If there was no reply, the timeout has served as the pause.
     [[nodiscard]] TimePoint end_of_rest(Duration retry_interval) {
+        if (outlasts(report_))
+            return wait::after(ended_at_, wait::rest_after_unknown_errors(report_.times()), jitter_);
         return is_late() ? ended_at_
                          : wait::after(ended_at_, (std::min)(retry_interval, wait::longest_rest), jitter_);
     }
@@ -337,6 +341,16 @@ class Caller {
         KUNCI_ASSERT(!is_over() || state == state_);
         state_ = state;
         KUNCI_ASSERT(check_invariants());
+    }
+
+    /// An error that kunci does not know may pass, as a used-up quota does. A leader or a standby must not end for it,
+    /// unless it has never seen the server work.
+    [[nodiscard]] bool outlasts(const WaitReport& report) const {
+        return report.is_permanent() && report.verdict().code == Errc::server_refused &&
+               policy_.is_unlimited() && owner_.server_has_worked();
+    }
+    [[nodiscard]] bool is_final(const WaitReport& report) const {
+        return report.is_permanent() && !outlasts(report);
     }
 
     void begin_step(State step, Duration timeout, TimePoint now) {

@@ -442,7 +442,7 @@ class Line {
             end_step(member, goes_alone || step.is_token_spent);
             goes_alone ? plan_.plan(Reason::caller_failed, now) : plan_after_failure(caller);
         }
-        if (result_.report().is_permanent()) plan_.plan(Reason::caller_failed, now);
+        if (result_.report().is_permanent() && caller.is_over()) plan_.plan(Reason::caller_failed, now);
         if (goes_alone && !caller.is_over()) caller.go_alone(order_.retry_interval());
     }
 

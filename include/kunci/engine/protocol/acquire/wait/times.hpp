@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <utility>
 
@@ -18,6 +19,11 @@ namespace kunci::protocol::wait {
 inline constexpr Duration moment = std::chrono::milliseconds{50};
 /// The longest pause after a failure, which does not show when the lock becomes free.
 inline constexpr Duration longest_rest = std::chrono::seconds{1};
+
+/// The longest pause after so many unknown errors in a row. A provider may count the requests that it refuses.
+[[nodiscard]] inline Duration rest_after_unknown_errors(std::size_t count) {
+    return longest_rest * (1 << (std::clamp<std::size_t>(count, 1, 4) - 1));
+}
 
 /// Whether a wait is too short to stand behind others without a try: their next poll may come too late, or they may
 /// wait only for a gap.
