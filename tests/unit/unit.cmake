@@ -1,4 +1,4 @@
-# The unit tests: a program for each folder, such as kunci_unit_protocol_acquire_wait_tests for protocol/acquire/wait/. So a change to
+# The unit tests: a program for each folder, such as kunci_unit_protocol_node_tests for protocol/node/. So a change to
 # one class is tested without building the rest. The target kunci_unit_tests builds them all.
 
 # Only these make clients. The others do not wait for the engine, which takes longest to compile.
