@@ -81,6 +81,14 @@ class QuorumWait {
         return pause;
     }
 
+    /// Call when a turn is not kept. Returns the longest pause before the next poll. No message reaches a waiter outside
+    /// the queue, and the holder may release soon.
+    [[nodiscard]] Duration pause_after_turn(Duration retry_interval) {
+        const Duration pause = (std::min)(pause_after_turn_, retry_interval);
+        pause_after_turn_ = (std::min)(2 * pause, longest_pause);
+        return pause;
+    }
+
   private:
     static constexpr Duration longest_poll = std::chrono::milliseconds{250};
     // A new holder may still be claiming the other nodes.
@@ -100,6 +108,7 @@ class QuorumWait {
     Duration pause_{0};
     TimePoint due_at_;
     std::optional<TimePoint> keeps_turn_until_;
+    Duration pause_after_turn_ = wait::moment;
     Duration pause_in_turn_ = std::chrono::milliseconds{1};
 };
 

@@ -280,6 +280,12 @@ TEST_F(HandOffTest, a_redlock_gives_back_a_failed_turn_and_returns_later_with_a_
     EXPECT_EQ(process_.given_back.size(), 2U) << "a wait keeps its turn only once";
 }
 
+TEST_F(HandOffTest, a_redlock_returns_soon_after_a_failed_turn_even_with_a_long_retry_interval) {
+    QuorumWait wait{Waiter::three_nodes};
+    for (const Duration pause : {50ms, 100ms, 200ms, 300ms, 300ms})
+        EXPECT_EQ(wait.pause_after_turn(300ms), pause);
+}
+
 TEST_F(HandOffTest, the_first_waiter_of_a_redlock_tries_all_nodes_and_keeps_its_entry) {
     Waiter waiter{process_, Waiter::three_nodes};
     waiter.queue_up(queued(0));

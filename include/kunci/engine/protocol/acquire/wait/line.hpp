@@ -418,6 +418,7 @@ class Line {
             // The claim has replaced the reservation. To leave the queue would give the next waiter a turn.
             if (step.lease.granting_nodes().has(entry_.node())) entry_.forget();
             joins_queue = false;  // or the waiters would pass such a turn around as fast as they can
+            plan_.plan_at({now + quorum_.pause_after_turn(order_.retry_interval()), Reason::turn_failed});
         } else if (step.claim == Claim::past_orphan) {
             const bool has_quorum = holder_of_quorum(step.lease.nodes()) == quorum_.holder();
             quorum_.note_try(has_quorum, step.is_token_spent, entry_.pace.holder_notifies, now);

@@ -38,6 +38,7 @@ enum class Reason : std::uint8_t {
     own_gap_missed,      ///< The same, but later, because the last such poll has spoilt a gap. See `OwnGaps`.
     refused,             ///< A try was refused, so the line joins the queue.
     holder_ttl_unknown,  ///< That refusal has not said when the holder's key expires.
+    turn_failed,         ///< See `QuorumWait::pause_after_turn`.
     split_vote,          ///< See `SplitVotes`.
     failure,             ///< The step had no result.
     caller_failed,  ///< That has ended the wait of one caller, or has sent it on alone. The next one is due.
@@ -95,6 +96,8 @@ enum class Reason : std::uint8_t {
             return "refused";
         case Reason::holder_ttl_unknown:
             return "holder_ttl_unknown";
+        case Reason::turn_failed:
+            return "turn_failed";
         case Reason::split_vote:
             return "split_vote";
         case Reason::failure:

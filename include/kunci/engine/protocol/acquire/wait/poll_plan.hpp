@@ -76,7 +76,7 @@ class PollPlan {
         }
     }
 
-    /// For `Reason::split_vote` and `Reason::failure`, whose times come from the step that has ended.
+    /// For the reasons whose times come from the step that has ended.
     void plan_at(const NextStep& poll) { planned_ = earlier_of(planned_, poll); }
 
     /// Plans a poll for when the holder's key expires, by a refusal that came `at`.
