@@ -187,11 +187,11 @@ TEST_F(ProxyErrors, of_two_servers_of_a_redlock_are_waited_out) {
     EXPECT_TRUE(redlock.lock("k", patient).held());
 }
 
-TEST_F(ProxyErrors, that_are_unknown_end_an_endless_wait) {
+TEST_F(ProxyErrors, that_are_unknown_end_a_wait_with_a_limit) {
     proxy.server().command({"SET", "lock:k", "other"});
     auto waiter = std::async(std::launch::async, [&] {
         return fails_with(
-            Errc::server_refused, [&] { return locks.lock("k", endless); }, novel);
+            Errc::server_refused, [&] { return locks.lock("k", {.wait_timeout = 1h}); }, novel);
     });
     EXPECT_TRUE(observer.await(Event::Kind::waiting));
     proxy.fail(1000, novel);

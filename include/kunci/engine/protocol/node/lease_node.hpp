@@ -73,8 +73,8 @@ struct LeaseNode {
     /// Whether the node's release may touch the queue of waiters.
     enum class HandOver : std::uint8_t {
         possible,
-        refused,      ///< The user or the server does not allow it.
-        slot_moving,  ///< A cluster runs no command with two keys for now.
+        refused,    ///< The user or the server does not allow it.
+        suspended,  ///< Not for now: a cluster is moving the slot, or the server refuses all commands.
     };
 
     Exchange exchange;

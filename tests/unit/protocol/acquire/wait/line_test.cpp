@@ -93,6 +93,18 @@ TEST_F(LineTest, a_caller_that_has_polled_for_the_turn_of_another_expects_no_pla
     EXPECT_FALSE(all_[1].lease.terms().was_queued);
 }
 
+TEST_F(LineTest, a_caller_that_backs_off_from_an_unknown_error_holds_up_no_other) {
+    client_.server_has_worked = true;
+    Waiter& standby = all_.emplace_back(client_, Waiter::one_node, Duration::max());
+    standby.poll({LeaseScript::error("ERR quota")});
+    EXPECT_GE(standby.pause(), 500ms);
+    Waiter& limited = arrive(Waiter::one_node, 3s);
+    EXPECT_EQ(limited.pause(), 0s);
+    limited.poll({LeaseScript::error("ERR quota")});
+    EXPECT_TRUE(limited.caller.is_over());
+    EXPECT_FALSE(standby.caller.is_over());
+}
+
 TEST_F(LineTest, renews_its_entry_in_time_for_a_caller_that_waits_for_longer_than_the_others) {
     all_.emplace_back(client_, Waiter::one_node, 300ms).queue_up(queued(9));
     EXPECT_EQ(all_[0].sent.at(0).command[11], "299");

@@ -39,10 +39,11 @@ namespace kunci::protocol {
         verb == Verb::claim ? manner != Manner::ignores_queue : is_release && hands_over(node, terms);
     const Verdict& said = node.exchange.verdict();
     // An unknown error that the plain form gets too was not about the queue, and may pass.
-    if (!has_named_queue && said.permanent && said.code == Errc::server_refused)
-        node.hand_over = LeaseNode::HandOver::possible;
+    const bool is_unknown = said.permanent && said.code == Errc::server_refused;
+    if (is_unknown && node.hand_over == LeaseNode::HandOver::refused)
+        node.hand_over = LeaseNode::HandOver::suspended;
     if (!has_named_queue || !said.in_reply || !(said.permanent || said.is_slot_moving())) return false;
-    node.hand_over = said.permanent ? LeaseNode::HandOver::refused : LeaseNode::HandOver::slot_moving;
+    node.hand_over = said.permanent ? LeaseNode::HandOver::refused : LeaseNode::HandOver::suspended;
     node.due = now;
     return true;
 }

@@ -293,7 +293,7 @@ class Caller {
     }
     /// When to go on after a failure. If there was no reply, the timeout has served as the pause.
     [[nodiscard]] TimePoint end_of_rest(Duration retry_interval) {
-        if (outlasts(report_))
+        if (backs_off())
             return wait::after(ended_at_, wait::rest_after_unknown_errors(report_.times()), jitter_);
         return is_late() ? ended_at_
                          : wait::after(ended_at_, (std::min)(retry_interval, wait::longest_rest), jitter_);
@@ -305,6 +305,8 @@ class Caller {
     }
     /// What is left of the attempt that has begun.
     [[nodiscard]] Duration time_for_attempt(TimePoint now) const { return saturating_until(now, ends_by_); }
+    /// Whether it goes on after its last step, which has met an unknown error.
+    [[nodiscard]] bool backs_off() const { return outlasts(report_); }
     [[nodiscard]] bool has_token_of_entry() const { return uses_token_of_entry(claim_); }
     [[nodiscard]] bool notifies_at_release() const {
         return kunci::detail::notifies_at_release(lease_.token());

@@ -434,8 +434,9 @@ class Line {
 
     void note_failure(LineMember& member, const StepResult& step, TimePoint now) {
         Caller& caller = member.caller;
-        // A caller whose ttl is too short for the link goes on alone, and holds up no other.
-        const bool goes_alone = result_.depends_on_options() && caller.terms().ttl < longest_ttl_;
+        // A caller whose ttl is too short for the link goes on alone, and holds up no other. So does a caller that backs off.
+        const bool has_short_ttl = result_.depends_on_options() && caller.terms().ttl < longest_ttl_;
+        const bool goes_alone = has_short_ttl || caller.backs_off();
         if (member.owes_result) {
             permits_.set(0);
             // It repeats the claim, because the key may be its own. The line stays `claiming`.
@@ -443,7 +444,7 @@ class Line {
             end_step(member, goes_alone || step.is_token_spent);
             goes_alone ? plan_.plan(Reason::caller_failed, now) : plan_after_failure(caller);
         }
-        if (result_.report().is_permanent() && caller.is_over()) plan_.plan(Reason::caller_failed, now);
+        if (result_.report().is_permanent()) plan_.plan(Reason::caller_failed, now);
         if (goes_alone && !caller.is_over()) caller.go_alone(order_.retry_interval());
     }
 
