@@ -15,7 +15,7 @@ change(${heartbeat_plan} "key.confirmed_at < other.confirmed_at"
     "MUTANT ? key.confirmed_at > other.confirmed_at : ORIGINAL")
 
 mutant(no_early_claim "a guard soon claims the skipped servers" ${lost} WITHIN 300)
-change(engine/protocol/refresh/refresh_plan.hpp "node.has_key() ||" "MUTANT || ORIGINAL")
+change(engine/protocol/refresh/refresh_plan.hpp "if (node.has_key()) return;" "if (MUTANT) return; ORIGINAL")
 
 mutant(slow_claim_after_a_failure "a server that was away gets its keys within a second" ORACLE wipe_survival WITHIN 30
     WORLD --survival --servers 3)

@@ -204,11 +204,6 @@ TEST_F(EarlyClaim, goes_to_a_node_that_fails_at_least_once_a_second) {
     }
 }
 
-TEST_F(EarlyClaim, spares_a_node_whose_error_is_permanent) {
-    s_.answer(acquire_bare_quorum(), LeaseScript::error("NOPERM no"));
-    EXPECT_EQ(s_.lease.wake_at(), granted_at_ + 1500ms);
-}
-
 TEST_F(EarlyClaim, backs_off_slowly_after_refusals_and_only_the_regular_retry_is_reported) {
     s_.answer(acquire_bare_quorum(), LeaseScript::taken());
     while (s_.lease.wake_at() < granted_at_ + 1500ms) {

@@ -130,7 +130,7 @@ class RefreshPlan {
     }
 
     void plan_claim(LeaseNode& node, const LeaseTerms& terms, TimePoint now) const {
-        if (node.has_key() || node.exchange.verdict().permanent) return;
+        if (node.has_key()) return;
         plan_extra(node, terms,
                    now < node.claims_from ? node.claims_from : now + claim_pause(node, terms, now));
     }
