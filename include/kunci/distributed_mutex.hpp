@@ -195,9 +195,9 @@ class DistributedMutex {
 
     void refuse_own_lock(const LockOptions& options) const {
         const std::shared_ptr<Tenure> tenure = own();
-        const LockKey key{locks_.engine_->key_prefix(), key_};
-        if (tenure && tenure->guard.tenure_->blocks_for_ever(key.view(), options))
-            locks_.engine_->report_deadlock(key, nullptr);
+        const bool shares = tenure && tenure->options.shared && options.shared && options.limit != 1;
+        if (!tenure || shares || !tenure->guard.held()) return;
+        locks_.engine_->report_deadlock(LockKey{locks_.engine_->key_prefix(), key_}, nullptr);
     }
 
     [[nodiscard]] bool try_lock_as(Mode mode) {

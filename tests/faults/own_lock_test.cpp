@@ -64,8 +64,8 @@ class OwnLock : public ::testing::Test {
 };
 
 TEST_F(OwnLock, of_an_error_checking_mutex_is_a_deadlock_that_leaves_the_first_lock_as_it_is) {
-    for (const TimeSpan wait : {TimeSpan{}, TimeSpan{1h}}) {
-        DistributedMutex mutex{locks_, "k", {.wait_timeout = wait}, MutexType::error_checking};
+    for (const LockOptions& options : {LockOptions{}, LockOptions{.wait_timeout = 1h, .max_hold = 1h}}) {
+        DistributedMutex mutex{locks_, "k", options, MutexType::error_checking};
         const std::lock_guard outer{mutex};
         expect_deadlock([&] { mutex.lock(); });
         expect_deadlock([&] { mutex.lock_shared(); });
@@ -85,11 +85,12 @@ TEST_F(OwnLock, of_a_reader_may_be_shared_again_but_not_written) {
 }
 
 TEST_F(OwnLock, that_ends_by_itself_is_awaited) {
-    for (const LockOptions& ending :
-         {LockOptions{.ttl = 700ms, .auto_refresh = false}, LockOptions{.ttl = 700ms, .max_hold = 100ms}}) {
-        DistributedMutex mutex{locks_, "k", ending, MutexType::error_checking};
-        const std::lock_guard first{mutex};
-        EXPECT_NO_THROW(const std::lock_guard second{mutex});
+    for (const LockOptions& ending : {LockOptions{.ttl = 700ms, .wait_timeout = 10s, .auto_refresh = false},
+                                      LockOptions{.ttl = 700ms, .wait_timeout = 10s, .max_hold = 100ms}}) {
+        std::error_code error;
+        locks_.with_lock(
+            "k", ending, [&] { EXPECT_NO_THROW(static_cast<void>(locks_.lock("k", for_ever_))); }, error);
+        EXPECT_EQ(error, Errc::lease_lost);
     }
 }
 

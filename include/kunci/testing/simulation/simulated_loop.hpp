@@ -2,10 +2,10 @@
 
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
-#include <kunci/detail/assert.hpp>
 #include <kunci/engine/async_factory.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/interface/engine.hpp>
+#include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
 #include <kunci/error.hpp>
 #include <kunci/lock_operations.hpp>
@@ -90,8 +90,11 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
     /// The asynchronous clients have no mutex, and so no way to the front.
     void give_first_position(std::string_view /*key*/) override {}
 
-    /// An event loop does not know which thread will release a lock, so it finds no deadlock.
-    void report_deadlock(const LockKey& /*key*/, std::error_code* /*error*/) override { KUNCI_ASSERT(false); }
+    void report_deadlock(const LockKey& key, std::error_code* error) override {
+        if (error == nullptr)
+            throw Error{Errc::would_deadlock, protocol::failure_of_deadlock(key.view()).what};
+        *error = make_error_code(Errc::would_deadlock);
+    }
 
     void validate(std::string_view key, const LockOptions& options) const override {
         engine_->validate(key, options);
