@@ -228,7 +228,7 @@ class Acquire final : protocol::Caller::Owner {
         return is_cancelled() && awaits_last_outcomes() ? std::optional{last_outcomes_by_} : std::nullopt;
     }
 
-    /// Does what is due in the caller's state. Like each of the next three, it returns true if nothing more is for now.
+    /// Does what is due in the caller's state. It and the next three return true if the caller must now wait.
     [[nodiscard]] bool attend(Machines& m) {
         if (m.caller.state() == State::standing) return stands(m);
         return m.follower ? follows(m) : sends(m);
