@@ -56,7 +56,7 @@ struct RunOptions {
     std::vector<std::string> command = {};
 
     /// Whether others may hold the lock at the same time. A limit of 1 is the ordinary lock.
-    [[nodiscard]] bool shares() const { return lock.limit ? *lock.limit > 1 : lock.shared; }
+    [[nodiscard]] bool shares() const { return detail::wants_to_share(lock); }
 
     /// Whether to keep a `History`. With --no-fencing, users expect no key besides the lock.
     [[nodiscard]] bool keeps_history() const {

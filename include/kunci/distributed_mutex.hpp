@@ -195,7 +195,8 @@ class DistributedMutex {
 
     void refuse_own_lock(const LockOptions& options) const {
         const std::shared_ptr<Tenure> tenure = own();
-        const bool shares = tenure && tenure->options.shared && options.shared && options.limit != 1;
+        const bool shares =
+            tenure && detail::wants_to_share(tenure->options) && detail::wants_to_share(options);
         if (!tenure || shares || !tenure->guard.held()) return;
         locks_.engine_->report_deadlock(LockKey{locks_.engine_->key_prefix(), key_}, nullptr);
     }

@@ -120,4 +120,11 @@ struct LockOptions {
     LockLabel label = {};
 };
 
+namespace detail {
+/// Whether an acquire with `options` lets others hold the lock too.
+[[nodiscard]] inline bool wants_to_share(const LockOptions& options) noexcept {
+    return options.limit ? *options.limit > 1 : options.shared;
+}
+}  // namespace detail
+
 }  // namespace kunci

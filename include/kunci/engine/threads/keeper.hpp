@@ -164,9 +164,9 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
     }
 
     [[nodiscard]] bool blocks_for_ever(std::string_view wanted_key, const LockOptions& options) override {
-        const bool wants_to_share = options.limit ? *options.limit > 1 : options.shared;
-        return key() == wanted_key && !(wants_to_share && is_shared(grant().name.token())) &&
-               grant().refresh_until == (TimePoint::max)() && remaining() > Duration::zero();
+        const bool shares = kunci::detail::wants_to_share(options) && is_shared(grant().name.token());
+        return key() == wanted_key && !shares && grant().refresh_until == (TimePoint::max)() &&
+               remaining() > Duration::zero();
     }
     // A forked child holds none of its parent's locks, and must not use its parent's list.
     void add_pin(Pin& pin) override {
