@@ -484,7 +484,7 @@ class Lease {
         }
         node.exchange.came_from(index);
         node.note_doubt();
-        if (falls_back(node, manner_of_claim(index), terms_, now)) return nullptr;
+        if (falls_back(node, has_named_queue(index), now)) return nullptr;
         const bool is_probe = node.exchange.verb() == Verb::probe;
         if (is_probe || !node.exchange.said(Verdict::Answer::yes)) verbs_.note(index, node.exchange);
         if (is_probe && go_on_after_probe(node, now)) return nullptr;
@@ -668,6 +668,13 @@ class Lease {
     [[nodiscard]] Manner manner_of_claim(NodeIndex index) const {
         if (phase_ != Phase::acquiring) return Manner::ignores_queue;
         return manner_on(nodes_, index, key_.view(), terms_, try_);
+    }
+
+    /// Whether the node's last command has named keys of the queue.
+    [[nodiscard]] bool has_named_queue(NodeIndex index) const {
+        const Verb verb = nodes_[index].exchange.verb();
+        if (verb == Verb::claim) return manner_of_claim(index) != Manner::ignores_queue;
+        return (verb == Verb::release || verb == Verb::probe) && hands_over(nodes_[index], terms_);
     }
 
     /// When the key on this node should expire, as a time since 1970. A refresh may shorten the key only if

@@ -91,9 +91,8 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
     void give_first_position(std::string_view /*key*/) override {}
 
     void report_deadlock(const LockKey& key, std::error_code* error) override {
-        if (error == nullptr)
-            throw Error{Errc::would_deadlock, protocol::failure_of_deadlock(key.view()).what};
-        *error = make_error_code(Errc::would_deadlock);
+        const protocol::Failure failure = protocol::failure_of_deadlock(key.view());
+        static_cast<void>(protocol::report(&failure, error));
     }
 
     void validate(std::string_view key, const LockOptions& options) const override {

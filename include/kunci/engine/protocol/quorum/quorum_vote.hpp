@@ -200,12 +200,7 @@ class QuorumVote final : public Vote {
         if (change == KeyChange::claimed) node.has_key_since = now;
         const TimePoint confirmed_at = valid_until(nodes) - validity_;  // by send time
         for (LeaseNode& each : nodes) {
-            if (has_later_key(each) && is_unbroken_until(each.has_key_since, nodes))
-                each.has_key_since = (TimePoint::min)();
-            for (LeaseNode& other : nodes) {
-                if (has_later_key(each) && &other != &each && other.has_key())
-                    refreshes.plan_confirmation(other, each.has_key_since, terms, now);
-            }
+            if (has_later_key(each)) confirm_later_key(each, nodes, refreshes, terms, now);
             if (!each.missed_at) continue;
             if (confirmed_at >= *each.missed_at) {
                 each.missed_at.reset();
@@ -252,6 +247,19 @@ class QuorumVote final : public Vote {
   private:
     [[nodiscard]] static bool has_later_key(const LeaseNode& node) {
         return node.has_key_since != (TimePoint::min)();
+    }
+
+    /// Has the other nodes confirm the lock, until the key of `node` is known to hide no break in the tenure.
+    void confirm_later_key(LeaseNode& node, LeaseNodes& nodes, RefreshPlan& refreshes,
+                           const LeaseTerms& terms, TimePoint now) const {
+        if (is_unbroken_until(node.has_key_since, nodes)) {
+            node.has_key_since = (TimePoint::min)();
+            return;
+        }
+        for (LeaseNode& other : nodes) {
+            if (&other != &node && other.has_key())
+                refreshes.plan_confirmation(other, node.has_key_since, terms, now);
+        }
     }
 
     /// Whether a quorum has certainly had our keys from the grant until `time`. A key that has come by then hides no

@@ -29,14 +29,10 @@ namespace kunci::protocol {
     return index == terms.queue_node ? try_terms.manner : (std::min)(try_terms.manner, Manner::hurries);
 }
 
-/// Call after the outcome of each command. `manner`: of the node's claims. Returns true if the command has named keys of
-/// the queue, and is repeated at once in its plain form. The user may lack the right to those keys, and must still be able
-/// to lock. And a lock must not stay taken for as long as its slot is being moved.
-[[nodiscard]] inline bool falls_back(LeaseNode& node, Manner manner, const LeaseTerms& terms, TimePoint now) {
-    const Verb verb = node.exchange.verb();
-    const bool is_release = verb == Verb::release || verb == Verb::probe;
-    const bool has_named_queue =
-        verb == Verb::claim ? manner != Manner::ignores_queue : is_release && hands_over(node, terms);
+/// Call after the outcome of each command. Returns true if the command has named keys of the queue, and is repeated at
+/// once in its plain form. The user may lack the right to those keys, and must still be able to lock. And a lock must not
+/// stay taken for as long as its slot is being moved.
+[[nodiscard]] inline bool falls_back(LeaseNode& node, bool has_named_queue, TimePoint now) {
     const Verdict& said = node.exchange.verdict();
     // An unknown error that the plain form gets too was not about the queue, and may pass.
     const bool is_unknown = said.permanent && said.code == Errc::server_refused;
