@@ -94,7 +94,9 @@ class Recovery {
             (std::max)({link.troubled_at, link.cut_until, link.machine->paused_until, link.found_down_at});
         if (fault_at == Duration::zero()) return fault_at;
         // The confirmation before a key is restored is a regular refresh, which is retried after `ttl / 20`.
-        const Duration pause = (std::max)(longest_silence(link, ttl), in_true_time(ttl / 20));
+        const bool is_new_server = fault_at == link.found_down_at && link.server->has_restarted_empty();
+        const Duration pause = is_new_server ? longest_silence(link, ttl)
+                                             : (std::max)(longest_silence(link, ttl), in_true_time(ttl / 20));
         return timed_out_by(fault_at) + (std::min)(pause, slowest_retry(ttl)) + few_round_trips();
     }
 
