@@ -3,6 +3,10 @@
 
 kunci_add_engine(kunci_prebuilt)
 target_sources(kunci_prebuilt PRIVATE "${CMAKE_CURRENT_LIST_DIR}/kunci-abi.cpp")
+if(TARGET kunci::hiredis)
+    target_sources(kunci_prebuilt PRIVATE "${CMAKE_CURRENT_LIST_DIR}/kunci-admin.cpp")
+endif()
+target_compile_definitions(kunci_prebuilt PUBLIC KUNCI_PREBUILT)
 # Whatever the build type and the flags are. An object for link-time optimisation would fit only this very compiler.
 target_compile_options(kunci_prebuilt PRIVATE -O2 -fno-lto -UKUNCI_ASSERTIONS)
 # A program of clang++ with link-time optimisation does not link to g++'s STB_GNU_UNIQUE symbols.

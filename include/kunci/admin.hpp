@@ -2,7 +2,7 @@
 
 /// \file
 /// Provides `kunci::LockAdmin`, which lists and breaks locks, and all of hiredis.hpp. Link the CMake target
-/// `kunci::hiredis` or `kunci::compiled`.
+/// `kunci::hiredis`, `kunci::compiled` or `kunci::prebuilt`.
 
 #include <kunci/detail/standard.hpp>
 

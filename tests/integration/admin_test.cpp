@@ -1,8 +1,9 @@
-// LockAdmin on one server, a Redlock, Sentinel and a cluster. tests/command/notice_test.cpp has the time that a break
-// gives a holder.
+// LockAdmin on one server, a Redlock, Sentinel and a cluster. admin_list_test.cpp has lists under faults, and
+// admin_break_test.cpp has many locks at once and the notice period.
 #include <kunci/admin.hpp>
-#include <kunci/engine/admin/silences.hpp>
+#include <kunci/engine/admin/outages.hpp>
 
+#include "admin_helpers.hpp"
 #include "support/cluster.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/mentions.hpp"
@@ -30,36 +31,6 @@
 namespace kunci::test::admin {
 
 using namespace std::chrono_literals;
-using Names = std::multiset<std::string>;
-using State = LockStatus::State;
-
-const std::string some_token(32, 'a');
-
-bool is_broken_at_once(const BreakResult& result) {
-    return result && !result.has_given_notice;
-}
-
-/// Reads all pages from `options.cursor` on.
-Names names_in(const LockAdmin& admin, ListOptions options = {}) {
-    Names names;
-    do {
-        const LockPage page = admin.list(options);
-        EXPECT_LE(page.locks.size(), 2 * options.page_size + 30);
-        for (const LockStatus& each : page.locks) names.insert(each.key);
-        options.cursor = page.next;
-    } while (!options.cursor.empty());
-    return names;
-}
-
-/// Writes the keys `stem` 1 to `count`, each with a token. Returns their names as locks.
-Names fill(const RedisServer& server, const std::string& stem, int count) {
-    server.command({"EVAL",
-                    "for i = 1, ARGV[2] + 0 do redis.call('set', ARGV[1] .. i, ARGV[3], 'ex', 3600) end", "0",
-                    stem, std::to_string(count), some_token});
-    Names names;
-    for (int i = 1; i <= count; ++i) names.insert(stem.substr(stem.find(':') + 1) + std::to_string(i));
-    return names;
-}
 
 /// Lists and breaks an exclusive lock and a shared one, on whatever `urls` lead to.
 void expect_list_and_break(const std::string& urls, const std::string& name = "doc") {
@@ -164,7 +135,8 @@ TEST_F(Admin, refuses_bad_arguments_and_survives_any_cursor) {
         std::string cursor = good;
         cursor.replace(random() % cursor.size(), random() % 2, random() % 22, "09-7x"[random() % 5]);
         try {
-            EXPECT_TRUE(std::ranges::includes(locks, names_in(admin_, {.cursor = cursor}))) << cursor;
+            for (const std::string& name : names_in(admin_, {.cursor = cursor}))
+                EXPECT_TRUE(locks.contains(name)) << cursor;
             ++accepted;
         } catch (const std::invalid_argument&) {  // NOLINT(bugprone-empty-catch): as it should
         } catch (const ServerError& error) {
@@ -318,20 +290,23 @@ TEST_F(AdminOfRedlock, does_not_ask_a_server_that_hangs_in_each_step) {
     EXPECT_TRUE(lock.state == State::held && lock.holders && lock.errors.size() == 1);
 }
 
-TEST(AdminSilences, leave_a_server_out_only_while_a_quorum_of_the_others_works) {
+TEST(AdminOutages, leave_a_server_out_only_while_a_quorum_of_the_others_works) {
     const TimePoint now = TimePoint{} + 1h;
-    const std::vector<bool> none{false, false, false};
-    const std::vector<bool> last{false, false, true};
     for (const Outcome& failure : {Outcome{Fault::not_sent(Errc::unreachable, "refused")},
                                    Outcome{Reply::error("LOADING the dataset")}}) {
-        detail::admin::Silences silences{3, 1s};
-        silences.note(2, Fault::not_sent(Errc::connect_timeout, "no answer"), now);
-        EXPECT_EQ(silences.left_out(now), last);
-        silences.note(0, failure, now);
-        EXPECT_EQ(silences.left_out(now), none);
-        silences.note(0, Reply::error("WRONGTYPE is an answer"), now);
-        EXPECT_EQ(silences.left_out(now + 4s), last);
-        EXPECT_EQ(silences.left_out(now + 5s), none);
+        detail::admin::RecentOutages outages{3, 1s};
+        const auto left_out = [&outages](TimePoint time) {
+            std::string words;
+            for (const auto& fault : outages.left_out(time)) words += fault ? fault->message : "-";
+            return words;
+        };
+        outages.note(2, Fault::not_sent(Errc::connect_timeout, "no answer"), now);
+        EXPECT_EQ(left_out(now), "--no answer");
+        outages.note(0, failure, now);
+        EXPECT_EQ(left_out(now), "---");
+        outages.note(0, Reply::error("WRONGTYPE is an answer"), now);
+        EXPECT_EQ(left_out(now + 4s), "--no answer");
+        EXPECT_EQ(left_out(now + 5s), "---");
     }
 }
 

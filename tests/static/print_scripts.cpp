@@ -1,9 +1,11 @@
 // Prints the Lua scripts of the library as a server gets them. The headers have most of them only in parts.
+#include <kunci/scripts/admin_scripts.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/testing/script_twins.hpp>
 
 #include <algorithm>
 #include <array>
+#include <cstddef>
 #include <filesystem>
 #include <fstream>
 #include <iostream>
@@ -36,8 +38,14 @@ constexpr std::array all{
     Named{"shared_queue_up", scripts::shared_queue_up},
     Named{"holders", scripts::holders},
     Named{"eviction_policy", scripts::eviction_policy},
+    Named{"tenure_of_rest", scripts::tenure_of_rest},
+    Named{"tenure_of_group", scripts::tenure_of_group},
+    Named{"break_string", scripts::break_string},
+    Named{"break_group", scripts::break_group},
 };
-static_assert(all.size() == kunci::testing::detail::script_twins.size(), "each script needs a name here");
+constexpr std::size_t scripts_of_admin = 4;  // which needs a real server, and so has no twins
+static_assert(all.size() == kunci::testing::detail::script_twins.size() + scripts_of_admin,
+              "each script needs a name here");
 
 [[nodiscard]] int write_all(const std::filesystem::path& folder) {
     std::error_code ignored;  // the first file fails then

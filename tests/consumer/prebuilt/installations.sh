@@ -11,7 +11,7 @@ cd "$work"
 
 mkdir kunci
 cp -R "$root"/{CMakeLists.txt,LICENSE,README.md,cmake,include} kunci
-tee kunci/cmake/kunci{,-hiredis}.cpp >/dev/null <<'SOURCE'
+tee kunci/cmake/kunci{,-hiredis,-admin}.cpp >/dev/null <<'SOURCE'
 #if !defined(__OPTIMIZE__) || !defined(__PIC__) || defined(__PIE__) || defined(KUNCI_ASSERTIONS)
 #error "the engine must be optimised, position-independent, and without assertions"
 #endif

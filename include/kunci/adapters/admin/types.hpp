@@ -7,7 +7,9 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <vector>
 
@@ -33,7 +35,8 @@ struct LockStatus {
     /// For how long the lock stays taken without a refresh. It is `max()` if the key never expires.
     std::chrono::milliseconds time_left = {};
     /// Stands for the present holders in `LockAdmin::break_lock()`. It is no secret, so it may go into a web form. It
-    /// has up to 1600 hexadecimal digits, and is empty if there is nothing that could be broken.
+    /// has up to 1600 hexadecimal digits, except from `LockAdmin::select()`. It is empty if there is nothing that could
+    /// be broken.
     std::string tenure = {};
     /// What `LockOperations::holders()` would return. Empty if that cannot be read, as without scripts.
     std::optional<LockHolders> holders = std::nullopt;
@@ -70,7 +73,7 @@ struct ListOptions {
     /// If true, a server that fails is skipped even if its locks are then missing. See `LockPage::is_partial`.
     bool allow_partial = false;
     /// If true, no lock is read: each `LockStatus` has only its `key`. That is much faster, but it also lists keys that
-    /// are no held lock, and each lock of a `Redlock` once for each server.
+    /// are no held lock.
     bool names_only = false;
 };
 
@@ -90,6 +93,59 @@ struct LockPage {
     bool is_partial = false;
 };
 
+/// Which locks `LockAdmin::select()` finds: those that meet each condition that is set. A text that is set must not be
+/// empty, so that a missing setting never widens the selection.
+struct LockSelection {
+    /// The names of the locks. Without any, all keys in Redis are searched.
+    std::vector<std::string> names = {};
+    /// The name begins with this text. It is no pattern, and follows `ClientOptions::key_prefix`.
+    std::optional<std::string> prefix = std::nullopt;
+    /// A holder has exactly this label.
+    std::optional<std::string> label = std::nullopt;
+    /// A holder's label begins with this text, as "web-3:" does for all processes of `kunci run` on that host.
+    std::optional<std::string> label_prefix = std::nullopt;
+    /// Must be true if no condition is set, and false otherwise. It is refused if `ClientOptions::key_prefix` is empty.
+    bool everything = false;
+    /// Is called on the calling thread after each step, with the numbers of keys searched and of locks selected so far.
+    std::function<void(std::size_t, std::size_t)> on_progress = {};
+};
+
+/// The result of `LockAdmin::select()`. Both lists are sorted by name.
+struct SelectedLocks {
+    /// For `LockAdmin::break_locks()`. If a label was given, the `tenure` of a shared lock has only its holders.
+    std::vector<LockStatus> locks = {};
+    /// Foreign keys, and keys that are named like a time slot of `kunci run --once-per`. Also each of
+    /// `LockSelection::names` that is free, or whose holders have other labels.
+    std::vector<LockStatus> spared = {};
+};
+
+/// How far a break has come.
+struct BreakProgress {
+    std::size_t done = 0;   ///< So many locks have their result.
+    std::size_t total = 0;  ///< The number of locks in the call.
+    /// Until the last notice period so far ends.
+    std::chrono::milliseconds time_left = {};
+};
+
+/// The options of `LockAdmin::break_lock()` and `LockAdmin::break_locks()`.
+struct BreakOptions {
+    /// The `notice` with which the next holder cannot begin while the old one still counts as holding the lock.
+    static constexpr TimeSpan until_lease_ends = (TimeSpan::max)();
+
+    /// How long a broken lock stays taken, so that its holder can notice the loss before the next one begins. It ends
+    /// sooner if the key would have expired. It may be from 0 to 100 years, or `until_lease_ends`.
+    ///
+    /// The default is enough for a dead holder, and for a guard with default options that is the only one of its client.
+    /// **Any other guard notices at its next refresh, up to a third of its `ttl` later.** With `until_lease_ends`, the
+    /// lock stays taken for as long as its key had left. That fails for a key without an expiry, and without scripts.
+    TimeSpan notice = std::chrono::milliseconds{1500};
+    /// A stop request ends the call early. The locks that are broken by then still become free after their notice, and
+    /// the others fail with `Errc::cancelled`.
+    std::stop_token cancel = {};
+    /// Is called on the calling thread after each step, and at least once a second during the notice period.
+    std::function<void(const BreakProgress&)> on_progress = {};
+};
+
 /// The result of `LockAdmin::break_lock()`.
 struct BreakResult {
     /// What has become of the lock. Nothing was changed unless it is `broken`.
@@ -97,16 +153,27 @@ struct BreakResult {
         broken,         ///< The lock was taken away.
         was_free,       ///< There was nothing to break.
         changed_hands,  ///< The tenure has ended, and the lock is taken again.
-        not_a_lock,     ///< The key is empty, or has a type that no lock of kunci has.
+        not_a_lock,     ///< The key is empty, has a type that no lock of kunci has, or is spared.
     };
 
     Outcome outcome = Outcome::was_free;  ///< See `Outcome`.
-    /// Whether the lock stayed taken until a guard with default options had had time to notice. It does not if it has no
-    /// holder to tell, or if the server can only delete it.
+    /// Whether the lock stayed taken for `BreakOptions::notice`. **That does not say that its holder has noticed.** It is
+    /// false if there was no holder to tell, or if the server could only delete the key.
     bool has_given_notice = false;
 
     /// Returns whether the lock was broken.
     explicit operator bool() const noexcept { return outcome == Outcome::broken; }
+};
+
+/// What `LockAdmin::break_locks()` has made of one lock. It has either a `result` or an `error`.
+struct BreakReport {
+    std::string key = {};                              ///< The lock's name.
+    std::optional<BreakResult> result = std::nullopt;  ///< What `LockAdmin::break_lock()` would return.
+    /// What that would throw. The lock may then be broken or not.
+    std::optional<Error> error = std::nullopt;
+
+    /// Returns whether the lock is known to be broken.
+    [[nodiscard]] bool is_broken() const noexcept { return result && *result; }
 };
 
 }  // namespace kunci

@@ -1,7 +1,9 @@
 #pragma once
 
 #include <kunci/detail/printable.hpp>
+#include <kunci/detail/random_bytes.hpp>
 #include <kunci/detail/whole_number.hpp>
+#include <kunci/scripts/lock_scripts.hpp>
 
 #include <bit>
 #include <cstddef>
@@ -15,39 +17,42 @@
 
 namespace kunci::detail::admin {
 
-/// Where a list of locks goes on. As a text it needs no escapes in a URL, and any process can read it. Value type.
-struct Cursor {
-    /// So many servers fit into `skipped`.
-    static constexpr std::size_t most_servers = 64;
+/// Returns a checksum that is the same in each process, and never 0.
+[[nodiscard]] inline std::uint32_t checksum_of(std::string_view text) {
+    return static_cast<std::uint32_t>(scripts::holder_digest(text)) | 1U;
+}
 
+/// Where a list of locks goes on. As a text it needs no escapes in a URL, and any process can read it. Value type.
+///
+/// The text is five numbers and the server's cursor, with dashes between them. Five more numbers follow, each behind a
+/// point, except in a cursor of 0.5.0.
+struct Cursor {
     std::size_t server = 0;     ///< Of a Redlock.
     std::uint64_t skipped = 0;  ///< A bit for each server that has failed.
     std::uint16_t slot = 0;     ///< The masters of a cluster with a lower first slot are done.
     /// A checksum of the address that has given `of_scan`, which means nothing to another server.
     std::uint16_t master = 0;
     std::size_t count = 0;      ///< So many keys are expected to fill a page, or 0.
-    std::string of_scan = "0";  ///< The server's own cursor.
+    std::string of_scan = "0";  ///< The server's own cursor. It need not be a number.
+
+    std::uint32_t list = checksum_of(RandomToken{}.view());  ///< The same for all pages of a list.
+    std::uint32_t page = 0;
+    /// A checksum of the run ID that the master had when its search began, or 0. A restart changes the order of its keys.
+    std::uint32_t run = 0;
+    /// A checksum of which master had which slots when the search of a cluster began, or 0.
+    std::uint32_t layout = 0;
+    std::uint32_t repeats = 0;  ///< How often a search has begun anew for one of the last two.
 
     /// An empty `text` is the beginning. Throws `std::invalid_argument` unless it is one from `text()`.
     [[nodiscard]] static Cursor from(const std::string_view text, std::size_t servers) {
         Cursor cursor;
         if (text.empty()) return cursor;
-        std::string_view rest = text;
-        const bool has_numbers = take(rest, cursor.server) && take(rest, cursor.skipped) &&
-                                 take(rest, cursor.slot) && take(rest, cursor.master) &&
-                                 take(rest, cursor.count);
-        if (!has_numbers || cursor.server >= servers ||
-            std::cmp_greater(std::bit_width(cursor.skipped), servers) || !is_of_scan(rest)) {
+        if (!cursor.read(text) || cursor.server >= servers ||
+            std::cmp_greater(std::bit_width(cursor.skipped), servers)) {
             throw std::invalid_argument("kunci: the cursor " + printable(text) +
                                         " is not the `next` of a page from these servers");
         }
-        cursor.of_scan = rest;
         return cursor;
-    }
-
-    /// A proxy may have longer numbers than Redis.
-    [[nodiscard]] static bool is_of_scan(std::string_view text) {
-        return !text.empty() && text.find_first_not_of("0123456789") == std::string_view::npos;
     }
 
     [[nodiscard]] std::string text() const {
@@ -55,22 +60,51 @@ struct Cursor {
         for (const std::uint64_t each :
              std::initializer_list<std::uint64_t>{server, skipped, slot, master, count})
             text += std::to_string(each) + '-';
-        return text + of_scan;
+        for (const char each : of_scan) {
+            const auto byte = static_cast<unsigned char>(each);
+            text += is_digit(each) ? std::string{each} : std::string{'x', hex[byte / 16U], hex[byte % 16U]};
+        }
+        for (const std::uint32_t each : {list, page, run, layout, repeats})
+            text += '.' + std::to_string(each);
+        return text;
     }
 
-    [[nodiscard]] bool has_skipped(std::size_t any_server) const { return (skipped >> any_server & 1U) != 0; }
     void skip_server() { skipped |= std::uint64_t{1} << server; }
 
   private:
-    /// Moves a number and its dash from the front of `rest` into `field`.
-    template <typename Number>
-    [[nodiscard]] static bool take(std::string_view& rest, Number& field) {
-        const std::size_t dash = rest.find('-');
-        const std::optional<Number> number = whole_number<Number>(rest.substr(0, dash));
-        if (!number || dash == std::string_view::npos) return false;
-        field = *number;
-        rest.remove_prefix(dash + 1);
-        return true;
+    static constexpr std::string_view hex = "0123456789abcdef";
+
+    [[nodiscard]] static bool is_digit(char c) { return c >= '0' && c <= '9'; }
+
+    [[nodiscard]] bool read(std::string_view text) {
+        const std::string whole = std::string{text} + '.';
+        std::string_view rest = whole;
+        const auto take = [&rest]<typename Number>(Number& field, char end) {
+            const std::optional<Number> number = whole_number<Number>(rest.substr(0, rest.find(end)));
+            if (!number) return false;
+            field = *number;
+            rest.remove_prefix(rest.find(end) + 1);
+            return true;
+        };
+        if (!(take(server, '-') && take(skipped, '-') && take(slot, '-') && take(master, '-') &&
+              take(count, '-') && take_of_scan(rest)))
+            return false;
+        return rest.empty() || (take(list, '.') && take(page, '.') && take(run, '.') && take(layout, '.') &&
+                                take(repeats, '.') && rest.empty());
+    }
+
+    /// Each byte that is no digit is written as 'x' and two hexadecimal digits. REQUIRES: `rest` ends with a point.
+    [[nodiscard]] bool take_of_scan(std::string_view& rest) {
+        of_scan.clear();
+        while (rest.front() != '.') {
+            const bool is_escaped = rest.size() > 3 && rest[0] == 'x' &&
+                                    rest.substr(1, 2).find_first_not_of(hex) == std::string_view::npos;
+            if (!is_escaped && !is_digit(rest[0])) return false;
+            of_scan += is_escaped ? static_cast<char>(16 * hex.find(rest[1]) + hex.find(rest[2])) : rest[0];
+            rest.remove_prefix(is_escaped ? 3 : 1);
+        }
+        rest.remove_prefix(1);
+        return !of_scan.empty();
     }
 };
 

@@ -5,12 +5,17 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/connection/server_info.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/slot_owner.hpp>
 #include <kunci/engine/admin/cursor.hpp>
+#include <kunci/engine/admin/listed_names.hpp>
 #include <kunci/engine/admin/own_keys.hpp>
 #include <kunci/engine/admin/readings.hpp>
 #include <kunci/engine/admin/servers.hpp>
+#include <kunci/engine/admin/tenures.hpp>
+#include <kunci/engine/redis/cluster/layout.hpp>
+#include <kunci/engine/redis/cluster/slot_ranges.hpp>
 #include <kunci/error.hpp>
 #include <kunci/time.hpp>
 
@@ -19,6 +24,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -29,14 +35,18 @@ namespace kunci::detail::admin {
 
 /// Reads one page of a list of locks. It searches one master after the other: the servers of a Redlock in their order,
 /// and those of a cluster in the order of their first slots.
+///
+/// SCAN finds each key that a server has all along. So a search counts only if the server has not restarted meanwhile,
+/// and no slot has moved. Otherwise it begins anew.
 class Listing {
   public:
-    /// Both must outlive this. Throws `std::invalid_argument` if an option is invalid.
-    Listing(const Servers& servers, const ListOptions& options)
-        : servers_{servers}, options_{options}, cursor_{Cursor::from(options.cursor, servers.size())} {
+    /// All must outlive this. Throws `std::invalid_argument` if an option is invalid.
+    Listing(const Servers& servers, const ListOptions& options, ListedNames& listed)
+        : servers_{servers},
+          options_{options},
+          listed_{listed},
+          cursor_{Cursor::from(options.cursor, servers.size())} {
         if (options.page_size == 0) throw std::invalid_argument("kunci: page_size must be positive");
-        if (servers.size() > Cursor::most_servers)
-            throw std::invalid_argument("kunci: too many servers for a list");
         cursor_.count =
             cursor_.count == 0 ? usual_size() : (std::min)(cursor_.count, largest_count * usual_size());
     }
@@ -44,9 +54,12 @@ class Listing {
     /// Call once.
     [[nodiscard]] LockPage read_page() {
         const TimePoint ends_at = saturating_add(SteadyClock::now(), options_.time_limit);
+        if (const std::optional<Error> twins = servers_.find_twins()) fail(what_fails, {*twins});
+        if (is_redlock()) listed_.begin_page(cursor_);
         do {
             take_step();
         } while (!is_done() && size() < options_.page_size && SteadyClock::now() < ends_at);
+        ++cursor_.page;
         if (!is_done()) page_.next = cursor_.text();
         std::ranges::sort(page_.locks, {}, &LockStatus::key);
         return std::move(page_);
@@ -55,8 +68,27 @@ class Listing {
   private:
     /// A SCAN of so many keys keeps the server busy for about 4 ms. Fewer would leave most of the time to the network.
     static constexpr std::size_t largest_count = 5000;
+    /// A step reads about so many locks at most, so that a page ends soon after its time limit.
+    static constexpr std::size_t locks_per_step = 2 * locks_per_round_trip;
+    /// A server may restart again and again, and a cluster may move slots for hours.
+    static constexpr std::uint32_t most_repeats = 3;
+    static constexpr const char* what_fails = "kunci: cannot list the locks";
+
+    /// Ends the search of one master. The list may go on without it.
+    struct MasterFailed : Error {
+        explicit MasterFailed(const Error& error) : Error{error} {}
+    };
+
+    /// The keys of one SCAN that may belong on the page.
+    struct Found {
+        std::vector<std::string> locks = {};
+        std::vector<std::string> jobs = {};
+
+        [[nodiscard]] std::size_t size() const { return locks.size() + jobs.size(); }
+    };
 
     [[nodiscard]] bool is_done() const { return cursor_.server == servers_.size(); }
+    [[nodiscard]] bool is_redlock() const { return servers_.size() > 1; }
     [[nodiscard]] std::size_t size() const { return page_.locks.size() + page_.jobs.size(); }
     [[nodiscard]] HiredisConnection& server() const { return servers_[cursor_.server]; }
 
@@ -68,21 +100,56 @@ class Listing {
                 return go_to_next_server();
             }
         }
-        const auto owner = std::ranges::lower_bound(*owners_, cursor_.slot, {}, &SlotOwner::first_slot);
-        if (owner == owners_->end()) return go_to_next_server();
-        cursor_.slot = owner->first_slot;
-        if (const std::optional<Error> error = scan(*owner)) {
-            note_failure(*error);
-        } else if (cursor_.of_scan != "0") {
-            return;
+        const auto found = std::ranges::lower_bound(*owners_, cursor_.slot, {}, &SlotOwner::first_slot);
+        const SlotOwner owner = found != owners_->end() ? *found : owners_->back();
+        try {
+            // Between two pages, a slot may move away, and later come back.
+            if (std::exchange(is_first_step_, false) && !confirm_layout(owner)) return;
+            if (found != owners_->end() && !search(owner)) return;
+            if (!confirm_layout(owner)) return;
+        } catch (const MasterFailed& failure) {
+            note_failure(failure);
         }
         cursor_.of_scan = "0";
-        ++cursor_.slot;
-        if (owner + 1 == owners_->end()) go_to_next_server();
+        cursor_.slot = static_cast<std::uint16_t>(owner.first_slot + 1);
+        if (owner.first_slot == owners_->back().first_slot) go_to_next_server();
+    }
+
+    /// Goes on with the search of `owner`, and returns whether it is complete. Throws `MasterFailed`.
+    [[nodiscard]] bool search(const SlotOwner& owner) {
+        if (owner.is_unknown())
+            throw MasterFailed{
+                Error{Errc::cluster_down, "no address is known for the master of slots " +
+                                              cluster::range_text(owner.first_slot, owner.last_slot)}};
+        cursor_.slot = owner.first_slot;
+        if (cursor_.of_scan == "0") begin_search(owner);
+        if (!scan(owner)) return false;
+        if (cursor_.run == 0 || cursor_.run == run_of(owner)) return true;
+        repeat("redis at " + address_of(owner) + " keeps restarting", owner.first_slot);
+        return false;
+    }
+
+    void begin_search(const SlotOwner& owner) {
+        cursor_.run = run_of(owner);
+        if (owner.is_in_cluster && cursor_.layout == 0) cursor_.layout = layout_by(owner).checksum;
+        if (!owner.is_in_cluster && !is_redlock()) require_all_slots();
+    }
+
+    /// Searches again from the master of `slot` on. Throws `MasterFailed` with `why` if it has done that too often.
+    void repeat(const std::string& why, std::uint16_t slot) {
+        if (cursor_.repeats >= most_repeats) throw MasterFailed{Error{Errc::server_refused, why}};
+        ++cursor_.repeats;
+        cursor_.of_scan = "0";
+        cursor_.slot = slot;
+        owners_.reset();
     }
 
     void go_to_next_server() {
-        cursor_ = {.server = cursor_.server + 1, .skipped = cursor_.skipped, .count = cursor_.count};
+        cursor_ = {.server = cursor_.server + 1,
+                   .skipped = cursor_.skipped,
+                   .count = cursor_.count,
+                   .list = cursor_.list,
+                   .page = cursor_.page};
         owners_.reset();
     }
 
@@ -92,43 +159,85 @@ class Listing {
         cursor_.skip_server();
         if (servers_.size() - static_cast<std::size_t>(std::popcount(cursor_.skipped)) >= servers_.quorum())
             return;
-        if (!options_.allow_partial) fail("kunci: cannot list the locks", page_.errors);
+        if (!options_.allow_partial) fail(what_fails, page_.errors);
         page_.is_partial = true;
     }
 
-    [[nodiscard]] std::optional<Error> scan(const SlotOwner& owner) {
-        if (owner.is_unknown())
-            return Error{Errc::cluster_down, "no address is known for the master of slots " +
-                                                 std::to_string(owner.first_slot) + '-' +
-                                                 std::to_string(owner.last_slot)};
-        const std::size_t count = count_for_rest_of_page();
-        Outcome outcome = send_scan(owner, count);
+    /// Sends one SCAN, and adds its locks. Returns whether it was the last.
+    [[nodiscard]] bool scan(const SlotOwner& owner) {
+        const std::size_t count = count_for_step();
+        const Outcome outcome = ask(
+            owner, Command{"SCAN"}.add(cursor_.of_scan).add("MATCH").add(pattern_).add("COUNT").add(count));
         // Only after a command does a connection to sentinels know its master.
-        if (outcome.has_reply() && cursor_.of_scan != "0" && owner.can_fail_over &&
-            cursor_.master != crc16(address_of(owner))) {
+        const std::uint16_t master = crc16(address_of(owner));
+        if (cursor_.of_scan != "0" && owner.can_fail_over && cursor_.master != master) {
             cursor_.of_scan = "0";
-            outcome = send_scan(owner, count);
+            return false;
         }
-        if (!outcome.has_reply()) return Error{outcome.fault().code, outcome.fault().message};
-        if (outcome.reply().is(Reply::Kind::error)) return error_of(address_of(owner), outcome.reply());
+        if (outcome.reply().is(Reply::Kind::error))
+            throw MasterFailed{error_of(address_of(owner), outcome.reply())};
         const std::vector<Reply>& parts = outcome.reply().elements();
-        if (parts.size() != 2 || !Cursor::is_of_scan(parts[0].text()))
-            return Error{Errc::bad_reply,
-                         "redis at " + address_of(owner) + ": the answer to SCAN is not understood"};
-
-        if (cursor_.of_scan == "0" && !owner.is_in_cluster && servers_.size() == 1) require_all_slots();
+        if (parts.size() != 2 || parts[0].text().empty())
+            throw MasterFailed{Error{
+                Errc::bad_reply, "redis at " + address_of(owner) + ": the answer to SCAN is not understood"}};
+        const Found found = sort_out(parts[1].elements());
+        // The locks may lie densely behind many other keys. The same cursor then gets a lower COUNT.
+        const bool is_too_many = found.size() > size_of_step() + size_of_step() / 2 + 20;
+        note_density(found.size(), count);
+        if (is_too_many && count_for_step() < count) return false;
+        page_.keys_searched += count;
         cursor_.of_scan = parts[0].text();
-        cursor_.master = crc16(address_of(owner));
-        const std::size_t before = size();
-        add(parts[1].elements());
-        note_density(size() - before, count);
-        return std::nullopt;
+        cursor_.master = master;
+        add(found);
+        return cursor_.of_scan == "0";
     }
 
-    [[nodiscard]] Outcome send_scan(const SlotOwner& owner, std::size_t count) const {
-        const Command command =
-            Command{"SCAN"}.add(cursor_.of_scan).add("MATCH").add(pattern_).add("COUNT").add(count);
-        return servers_.ask_one(cursor_.server, owner.first_slot, command);
+    /// Throws `MasterFailed` unless the outcome is a reply.
+    [[nodiscard]] Outcome ask(const SlotOwner& owner, const Command& command) const {
+        Outcome outcome =
+            servers_.calls({}).execute(cursor_.server, owner.first_slot, command, servers_.deadline());
+        if (!outcome.has_reply()) throw MasterFailed{Error{outcome.fault().code, outcome.fault().message}};
+        return outcome;
+    }
+
+    /// Returns 0 if the server does not tell, or not this user.
+    [[nodiscard]] std::uint32_t run_of(const SlotOwner& owner) const {
+        const Outcome info = ask(owner, Command{"INFO"}.add("server"));
+        const std::optional<std::string_view> id = info_field(info.reply().text(), "run_id");
+        return id ? checksum_of(*id) : 0;
+    }
+
+    struct LayoutSummary {
+        std::uint32_t checksum;
+        std::size_t masters;
+    };
+
+    [[nodiscard]] LayoutSummary layout_by(const SlotOwner& owner) const {
+        const Outcome outcome = ask(owner, Command{"CLUSTER"}.add("SLOTS"));
+        if (outcome.reply().is(Reply::Kind::error))
+            throw MasterFailed{error_of(owner.address, outcome.reply())};
+        const auto ranges = cluster::parse_slots(outcome.reply(), "unknown");
+        if (!ranges)
+            throw MasterFailed{Error{Errc::bad_reply, "redis at " + owner.address +
+                                                          ": the answer to CLUSTER SLOTS is not understood"}};
+        std::string text;
+        std::set<std::string> masters;
+        for (const cluster::Layout::Span& each : cluster::Layout{*ranges}.spans) {
+            text += cluster::range_text(each.first, each.last) + ' ' + each.master + ' ';
+            masters.insert(each.master);
+        }
+        return {checksum_of(text), masters.size()};
+    }
+
+    /// Returns whether no slot has moved. Otherwise, the search of the cluster begins anew.
+    [[nodiscard]] bool confirm_layout(const SlotOwner& owner) {
+        if (!owner.is_in_cluster || cursor_.layout == 0 || owner.is_unknown()) return true;
+        // A master knows best which slots it has. The connection may not yet know a new master.
+        const LayoutSummary layout = layout_by(owner);
+        if (layout.checksum == cursor_.layout && layout.masters <= owners_->size()) return true;
+        repeat("the slots of the cluster keep moving", 0);
+        cursor_.layout = 0;
+        return false;
     }
 
     [[nodiscard]] std::string address_of(const SlotOwner& owner) const {
@@ -137,17 +246,19 @@ class Listing {
 
     /// The COUNT grows only in steps, because a few keys say little about the next ones.
     void note_density(std::size_t found, std::size_t searched) {
-        page_.keys_searched += searched;
         const std::size_t most = (std::min)(4 * cursor_.count, largest_count * usual_size());
         // Half a key more than was found, since none would promise that the next ones have none either.
         cursor_.count = std::clamp<std::size_t>(2 * searched * usual_size() / (2 * found + 1), 1, most);
     }
 
     [[nodiscard]] std::size_t usual_size() const { return (std::min)(options_.page_size, largest_count); }
+    [[nodiscard]] std::size_t size_of_step() const {
+        return (std::min)(options_.page_size - size(), options_.names_only ? largest_count : locks_per_step);
+    }
     /// It aims a little higher, because a page that just falls short costs further round trips.
-    [[nodiscard]] std::size_t count_for_rest_of_page() const {
-        const std::size_t rest = (std::min)(options_.page_size - size(), usual_size());
-        return std::clamp<std::size_t>(cursor_.count * (rest + rest / 4) / usual_size(), 1, largest_count);
+    [[nodiscard]] std::size_t count_for_step() const {
+        const std::size_t wanted = size_of_step() + size_of_step() / 4;
+        return std::clamp<std::size_t>(cursor_.count * wanted / usual_size(), 1, largest_count);
     }
 
     /// One node of a cluster has only some of the locks. Reading a few keys shows that, takes no further rights, and
@@ -161,42 +272,54 @@ class Listing {
         }
     }
 
-    void add(const std::vector<Reply>& keys) {
-        std::vector<std::string> names;
+    [[nodiscard]] Found sort_out(const std::vector<Reply>& keys) const {
+        Found found;
         for (const Reply& key : keys) {
             if (key.text().size() <= servers_.key_prefix().size()) continue;
             std::string name = key.text().substr(servers_.key_prefix().size());
+            if (is_redlock() && listed_.contains(cursor_, name)) continue;
             if (!is_bookkeeping(key.text())) {
-                names.push_back(std::move(name));
+                found.locks.push_back(std::move(name));
             } else if (name.ends_with(last_runs_suffix) && name != last_runs_suffix) {
-                page_.jobs.push_back(name.substr(0, name.size() - last_runs_suffix.size()));
+                found.jobs.push_back(std::move(name));
             }
         }
+        return found;
+    }
+
+    void add(const Found& found) {
+        for (const std::string& name : found.jobs) {
+            page_.jobs.push_back(name.substr(0, name.size() - last_runs_suffix.size()));
+            if (is_redlock()) listed_.add(cursor_, name);
+        }
+        for (LockStatus& each : statuses_of(found.locks)) {
+            if (is_redlock()) listed_.add(cursor_, each.key);
+            page_.locks.push_back(std::move(each));
+        }
+    }
+
+    /// Leaves out those that are no held lock, unless only names are wanted.
+    [[nodiscard]] std::vector<LockStatus> statuses_of(const std::vector<std::string>& names) const {
+        std::vector<LockStatus> locks;
         if (options_.names_only) {
-            for (std::string& name : names) page_.locks.push_back({.key = std::move(name)});
-            return;
+            for (const std::string& name : names) locks.push_back({.key = name});
+            return locks;
         }
         std::vector<Reading> readings = read_locks(servers_, names);
-        std::erase_if(readings, [this](const Reading& each) {
-            return each.status.is_free() || is_window(each) || was_listed(each);
-        });
+        std::erase_if(readings, [](const Reading& each) { return each.status.is_free() || is_window(each); });
         add_holders(servers_, readings, {});
+        add_tenures(servers_, readings, Members::oldest);
         for (Reading& each : readings) {
             // A shared lock may have ended since its key was read.
-            if (!each.status.is_free()) page_.locks.push_back(std::move(each.status));
+            if (!each.status.is_free()) locks.push_back(std::move(each.status));
         }
+        return locks;
     }
 
     /// A user's lock may have such a name too.
     [[nodiscard]] static bool is_window(const Reading& lock) {
         return is_window_key(lock.lock_key) && !lock.secrets.empty() &&
                lock.secrets.front().starts_with(window_mark);
-    }
-    /// Whether the search of an earlier server of a Redlock has found it.
-    [[nodiscard]] bool was_listed(const Reading& lock) const {
-        return std::ranges::any_of(lock.servers_with_key, [this](std::size_t each) {
-            return each < cursor_.server && !cursor_.has_skipped(each);
-        });
     }
 
     /// Escapes the characters that a glob pattern would interpret.
@@ -211,9 +334,11 @@ class Listing {
 
     const Servers& servers_;
     const ListOptions& options_;
+    ListedNames& listed_;
     const std::string pattern_ = literally(servers_.key_prefix() + options_.prefix) + '*';
     Cursor cursor_;
     std::optional<std::vector<SlotOwner>> owners_;  // of the cursor's server
+    bool is_first_step_ = true;
     LockPage page_;
 };
 

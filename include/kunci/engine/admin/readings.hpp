@@ -3,7 +3,6 @@
 // Reads what the servers know about locks: first the keys, and then what GET cannot tell.
 
 #include <kunci/adapters/admin/types.hpp>
-#include <kunci/connection/command.hpp>
 #include <kunci/engine/admin/server_calls.hpp>
 #include <kunci/engine/admin/servers.hpp>
 #include <kunci/engine/protocol/queries/holders_query.hpp>
@@ -16,10 +15,8 @@
 #include <chrono>
 #include <cstddef>
 #include <functional>
-#include <iterator>
 #include <map>
 #include <optional>
-#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -33,38 +30,29 @@ namespace kunci::detail::admin {
            lock.time_left != (std::chrono::milliseconds::max)();
 }
 
-/// A `LockStatus::tenure` is a row of digests, one for each secret.
-inline constexpr std::size_t digits_of_digest = 16;
+[[nodiscard]] inline bool is_token(const std::string& value) {
+    return !label_of(value + "/.").empty();  // only a token yields a label
+}
+
+/// A `LockStatus::tenure` is a row of entries with so many hexadecimal digits. tenures.hpp describes them.
+inline constexpr std::size_t digits_of_entry = 16;
 
 [[nodiscard]] inline std::string digest_of(std::string_view secret) {
-    return {scripts::sha1_hex(secret).data(), digits_of_digest};
+    return {scripts::sha1_hex(secret).data(), digits_of_entry};
 }
 
 /// The status of a lock, with the secrets that a break needs.
 struct Reading {
     LockStatus status;
     std::string lock_key;  ///< With the prefix.
-    /// The value that the most servers have, or the oldest members of a group.
+    /// The value that the most servers have, or members of a group.
     std::vector<std::string> secrets = {};
-    std::vector<std::size_t> servers_with_key = {};
-
-    void add_secret(const std::string& secret) {
-        secrets.push_back(secret);
-        status.tenure += digest_of(secret);
-    }
-
-    /// Returns those secrets that have their digest in `tenure`.
-    [[nodiscard]] std::vector<std::string> secrets_in(std::string_view tenure) const {
-        std::vector<std::string> found;
-        std::ranges::copy_if(secrets, std::back_inserter(found), [tenure](const std::string& each) {
-            return tenure.find(digest_of(each)) != std::string_view::npos;
-        });
-        return found;
-    }
+    /// Of the key on any server.
+    std::chrono::milliseconds longest_time_left = {};
 };
 
 /// So many locks are read at once. Each round must fit into one operation timeout.
-inline constexpr std::size_t locks_per_round_trip = 50;
+inline constexpr std::size_t locks_per_round_trip = 200;
 
 /// Calls `use` with each part of `all` that makes one round trip.
 template <typename Item>
@@ -82,7 +70,7 @@ void in_rounds(std::span<Item> all, const auto& use) {
     std::map<std::optional<std::string>, std::vector<milliseconds>> times_by_value;
     for (const Copy& copy : copies.found) {
         times_by_value[copy.value].push_back(copy.left);
-        reading.servers_with_key.push_back(copy.server);
+        reading.longest_time_left = (std::max)(reading.longest_time_left, copy.left);
     }
     const std::size_t quorum = copies.quorum();
     const auto endless = std::ranges::count(copies.found, (milliseconds::max)(), &Copy::left);
@@ -97,19 +85,21 @@ void in_rounds(std::span<Item> all, const auto& use) {
         lock.time_left = times[(std::min)(quorum, times.size()) - 1];  // after that, no quorum has the key
     }
     lock.label = label_of(value);
-    if (!value.empty()) reading.add_secret(value);
+    if (!value.empty()) {
+        reading.secrets = {value};
+        lock.tenure = digest_of(value);
+    }
     if (lock.on_servers < quorum) {
         lock.state = lock.on_servers + copies.errors.size() < quorum ? State::free : State::unknown;
     } else if (value == "released") {
         lock.state = State::released;
     } else {
-        const bool is_token = !label_of(value + "/.").empty();  // only a token yields a label
-        lock.state = is_token ? State::held : State::foreign;
+        lock.state = is_token(value) ? State::held : State::foreign;
     }
     return reading;
 }
 
-/// Reads the keys of the locks `names`.
+/// Reads the keys of the locks `names`. Their `tenure` is complete only after `add_tenures`.
 [[nodiscard]] inline std::vector<Reading> read_locks(const Servers& servers,
                                                      std::span<const std::string> names) {
     std::vector<Reading> readings;
@@ -162,34 +152,6 @@ inline void note_holders(Reading& reading, const protocol::HoldersQuery& query, 
     }
 }
 
-/// Reads the members by which each of `groups` is known again. The lowest scores are those of the oldest members, and
-/// a refresh does not change them.
-inline void add_oldest_members(const Servers& servers, const std::vector<Reading*>& groups,
-                               const Haste& haste) {
-    constexpr std::size_t most = 100;
-    std::vector<Command> commands;
-    for (const Reading* each : groups)
-        commands.push_back(Command{"ZRANGE"}.add_key(each->lock_key).add(0).add(most - 1));
-    const std::vector<Outcomes> outcomes = servers.ask(commands, haste);
-    for (std::size_t i = 0; i < groups.size(); ++i) {
-        std::set<std::string> members;
-        std::vector<Error> errors;
-        for (std::size_t server = 0; server < servers.size(); ++server) {
-            const Outcome& outcome = outcomes[server].of_commands[i];
-            if (const auto error = servers.error_in(server, outcome)) {
-                errors.push_back(*error);
-                continue;
-            }
-            for (const Reply& member : outcome.reply().elements()) {
-                // Any group may have the same writer intent.
-                if (!member.text().starts_with('!') && members.size() < most) members.insert(member.text());
-            }
-        }
-        for (const std::string& each : members) groups[i]->add_secret(each);
-        if (members.empty()) groups[i]->status.errors = std::move(errors);
-    }
-}
-
 /// Adds what GET cannot tell: the holders of a shared lock, and the waiters of any.
 inline void add_holders(const Servers& servers, std::span<Reading> readings, const Haste& haste) {
     std::vector<Reading*> known;
@@ -201,12 +163,7 @@ inline void add_holders(const Servers& servers, std::span<Reading> readings, con
         for (const Reading* each : some)
             queries.emplace_back(each->lock_key, servers.size(), servers.deadline());
         run_together(servers, queries, haste);
-        std::vector<Reading*> groups;
-        for (std::size_t i = 0; i < some.size(); ++i) {
-            note_holders(*some[i], queries[i], servers);
-            if (some[i]->status.has_other_type && some[i]->status.is_shared()) groups.push_back(some[i]);
-        }
-        if (!groups.empty()) add_oldest_members(servers, groups, haste);
+        for (std::size_t i = 0; i < some.size(); ++i) note_holders(*some[i], queries[i], servers);
     });
 }
 

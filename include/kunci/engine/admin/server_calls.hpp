@@ -4,11 +4,12 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/assert.hpp>
-#include <kunci/engine/admin/silences.hpp>
+#include <kunci/engine/admin/outages.hpp>
 #include <kunci/error.hpp>
 #include <kunci/time.hpp>
 
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <span>
@@ -18,7 +19,7 @@
 
 namespace kunci::detail::admin {
 
-/// How long a question to all servers waits. By default it waits for all, but asks none that was silent a moment ago.
+/// How long a question to all servers waits. By default it waits for all, but asks none that has failed a moment ago.
 struct Haste {
     /// Once a quorum has answered, the other servers get only a moment more.
     bool quorum_suffices = false;
@@ -35,24 +36,38 @@ class ServerCalls {
         Outcome outcome;
     };
 
-    /// `connections` and `silences` must outlive this.
-    ServerCalls(std::span<const std::shared_ptr<HiredisConnection>> connections, Silences& silences,
-                const Haste& haste)
+    /// All but `haste` must outlive this. `of_call` may be null.
+    ServerCalls(std::span<const std::shared_ptr<HiredisConnection>> connections, RecentOutages& recent,
+                OutagesOfCall* of_call, const Haste& haste)
         : connections_{connections},
-          silences_{silences},
-          // A silent server costs nothing if nobody waits for it.
-          is_left_out_{haste.quorum_suffices ? std::vector<bool>(connections.size())
-                                             : silences.left_out(SteadyClock::now())},
+          recent_{recent},
+          of_call_{of_call},
+          left_out_{recent.left_out(SteadyClock::now())},
+          // A failing server costs nothing if nobody waits for it.
+          asks_all_{haste.quorum_suffices},
           cancel_{haste.cancel} {}
+
+    /// Whether `server` had failed a moment before these calls began, while a quorum of the others worked.
+    [[nodiscard]] bool is_dispensable(std::size_t server) const { return left_out_[server].has_value(); }
 
     void submit(std::size_t server, const Command& command, Deadline deadline, std::size_t tag) {
         KUNCI_ASSERT(server < connections_.size());
-        HiredisConnection& connection = *connections_[server];
-        if (is_left_out_[server]) {
-            unsent_.push_back({server, tag, fault_of_left_out(connection.address())});
+        const Sent sent{{server, connections_[server]->shard_of(command.routing_key())}, tag};
+        if (const Fault* fault = reason_not_to_ask(sent.master)) {
+            unsent_.push_back({server, tag, *fault});
         } else {
-            calls_.submit(connection, command, deadline, tag * connections_.size() + server);
+            calls_.submit(*connections_[server], command, deadline, sent_.size());
+            sent_.push_back(sent);
         }
+    }
+
+    /// Sends a command without a key to one server, which in a cluster is the master of `slot`, and waits for it.
+    [[nodiscard]] Outcome execute(std::size_t server, std::uint16_t slot, const Command& command,
+                                  Deadline deadline) {
+        if (left_out_[server]) return *left_out_[server];
+        Outcome outcome = connections_[server]->execute_in_slot(slot, command, deadline);
+        recent_.note(server, outcome, SteadyClock::now());
+        return outcome;
     }
 
     /// Returns the next outcome, or nothing if there is none by `until`. Throws `WaitCancelled` after a stop request.
@@ -65,21 +80,39 @@ class ServerCalls {
         }
         std::optional<Completion> completion = calls_.next(until);
         if (!completion) return std::nullopt;
-        const std::size_t server = completion->tag % connections_.size();
-        silences_.note(server, completion->outcome, SteadyClock::now());
-        return Done{server, completion->tag / connections_.size(), std::move(completion->outcome)};
+        const Sent& sent = sent_[completion->tag];
+        recent_.note(sent.master.first, completion->outcome, SteadyClock::now());
+        if (of_call_ != nullptr && is_outage(completion->outcome))
+            of_call_->try_emplace(sent.master, completion->outcome.fault());
+        return Done{sent.master.first, sent.tag, std::move(completion->outcome)};
     }
 
   private:
+    using Master = OutagesOfCall::key_type;
+
+    struct Sent {
+        Master master;
+        std::size_t tag;
+    };
+
     struct Wake {
         HiredisConnection::Calls* calls;
         void operator()() const noexcept { calls->wake(); }
     };
 
+    [[nodiscard]] const Fault* reason_not_to_ask(const Master& master) const {
+        if (of_call_ != nullptr && of_call_->contains(master)) return &of_call_->at(master);
+        const std::optional<Fault>& recent = left_out_[master.first];
+        return recent && !asks_all_ ? &*recent : nullptr;
+    }
+
     std::span<const std::shared_ptr<HiredisConnection>> connections_;
-    Silences& silences_;
-    const std::vector<bool> is_left_out_;
+    RecentOutages& recent_;
+    OutagesOfCall* const of_call_;
+    const std::vector<std::optional<Fault>> left_out_;
+    const bool asks_all_;
     const std::stop_token cancel_;
+    std::vector<Sent> sent_;  // by the tag that `calls_` knows
     std::vector<Done> unsent_;
     HiredisConnection::Calls calls_;
     const std::stop_callback<Wake> wake_{cancel_, Wake{&calls_}};

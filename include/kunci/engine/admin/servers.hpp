@@ -10,18 +10,23 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/engine/admin/outages.hpp>
 #include <kunci/engine/admin/server_calls.hpp>
-#include <kunci/engine/admin/silences.hpp>
 #include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/script_errors.hpp>
+#include <kunci/engine/protocol/quorum/server_identities.hpp>
+#include <kunci/engine/protocol/quorum/servers.hpp>
 #include <kunci/error.hpp>
+#include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -45,12 +50,22 @@ namespace kunci::detail::admin {
     return Error{not_executed_error(word).value_or(Errc::server_refused), text + hint_for(word)};
 }
 
+/// Returns the `Error` for a fault or an error reply in `outcome`, unless the reply begins with the word `expected`.
+[[nodiscard]] inline std::optional<Error> error_in(const Outcome& outcome, const HiredisConnection& server,
+                                                   std::string_view expected) {
+    if (!outcome.has_reply()) return Error{outcome.fault().code, outcome.fault().message};
+    const Reply& reply = outcome.reply();
+    if (!reply.is(Reply::Kind::error) || server_error_word(reply.text()) == expected) return std::nullopt;
+    return error_of(server.address(), reply);
+}
+
 [[nodiscard]] inline bool refuses_scripts(const Outcome& outcome) {
     return outcome.has_reply() && protocol::refuses_eval(outcome.reply().text());
 }
 
-/// Throws the exception for the first of `errors`, with the words of all. `what`: such as "kunci: cannot list the locks".
-[[noreturn]] inline void fail(std::string what, const std::vector<Error>& errors) {
+/// Returns a failure with the code of the first of `errors`, and the words of all. `what`: such as "kunci: cannot list
+/// the locks".
+[[nodiscard]] inline protocol::Failure failure_of(std::string what, const std::vector<Error>& errors) {
     KUNCI_ASSERT(!errors.empty());
     const char* separator = ": ";
     for (const Error& each : errors) {
@@ -58,7 +73,12 @@ namespace kunci::detail::admin {
         words.remove_suffix(effect_of(each.errc()).size());
         what.append(std::exchange(separator, "; ")).append(words);
     }
-    protocol::raise({.code = errors.front().errc(), .what = std::move(what)});
+    return {.code = errors.front().errc(), .what = std::move(what)};
+}
+
+/// Throws the exception for `failure_of(what, errors)`.
+[[noreturn]] inline void fail(std::string what, const std::vector<Error>& errors) {
+    protocol::raise(failure_of(std::move(what), errors));
 }
 
 /// What one server has made of several commands.
@@ -94,7 +114,7 @@ class Servers {
     Servers(std::vector<HiredisConnection> connections, const ClientOptions& options)
         : key_prefix_{options.key_prefix},
           timeout_{options.operation_timeout},
-          silences_{std::make_shared<Silences>(connections.size(), timeout_.value())} {
+          recent_outages_{std::make_shared<RecentOutages>(connections.size(), timeout_.value())} {
         KUNCI_ASSERT(!connections.empty());
         validate(options);
         for (HiredisConnection& each : connections)
@@ -111,35 +131,94 @@ class Servers {
         return connections_;
     }
 
-    /// For a caller that sends each server its own commands. This must outlive the result.
-    [[nodiscard]] ServerCalls calls(const Haste& haste) const { return {connections_, *silences_, haste}; }
+    /// Returns a copy for one call with many round trips, in which a master that fails costs one timeout. That copy is
+    /// not thread-safe, and its own copies belong to the same call.
+    [[nodiscard]] Servers for_one_call() const {
+        Servers copy = *this;
+        if (!outages_of_call_) copy.outages_of_call_ = std::make_shared<OutagesOfCall>();
+        return copy;
+    }
 
-    /// Sends `command` to one server, which in a cluster is the master of `slot`.
-    [[nodiscard]] Outcome ask_one(std::size_t server, std::uint16_t slot, const Command& command) const {
-        HiredisConnection& connection = *connections_[server];
-        if (silences_->left_out(SteadyClock::now())[server]) return fault_of_left_out(connection.address());
-        Outcome outcome = connection.execute_in_slot(slot, command, deadline());
-        silences_->note(server, outcome, SteadyClock::now());
-        return outcome;
+    /// For a caller that sends each server its own commands. This must outlive the result.
+    [[nodiscard]] ServerCalls calls(const Haste& haste) const {
+        return {connections_, *recent_outages_, outages_of_call_.get(), haste};
+    }
+
+    /// Throws `std::invalid_argument` for addresses that a lock client refuses.
+    void check_addresses() const {
+        if (size() > 1) protocol::check_nodes(addresses());
+    }
+
+    /// Returns an error if two addresses lead to one server, for which a lock client refuses to acquire. It asks until a
+    /// quorum has once answered without that.
+    [[nodiscard]] std::optional<Error> find_twins() const {
+        if (size() == 1 || *are_distinct_) return std::nullopt;
+        const std::vector<Outcomes> outcomes = ask({Command{"INFO"}.add("server")}, {});
+        protocol::ServerIdentities identities{size()};
+        std::size_t replies = 0;
+        for (std::size_t server = 0; server < size(); ++server) {
+            const Outcome& info = outcomes[server].of_commands.front();
+            identities.learn(server, info, outcomes.front().received_at);
+            if (info.has_reply()) ++replies;
+        }
+        if (identities.has_twins()) return Error{Errc::misconfigured, identities.why_no_quorum(addresses())};
+        *are_distinct_ = replies >= quorum();
+        return std::nullopt;
     }
 
     /// Sends the same commands to all servers at once. Returns one entry for each server.
     [[nodiscard]] std::vector<Outcomes> ask(const std::vector<Command>& commands, const Haste& haste) const {
+        std::vector<Outcomes> outcomes(size(), {std::vector<Outcome>(commands.size(), Fault{})});
+        const auto before = recent_outages_->left_out(SteadyClock::now());
+        ask_again(outcomes, commands, haste, [](std::size_t, std::size_t) { return true; });
+        if (haste.quorum_suffices) return outcomes;
+        // If another server has failed meanwhile, one that was left out may be back and complete the quorum.
+        const auto after = recent_outages_->left_out(SteadyClock::now());
+        ask_again(outcomes, commands, haste,
+                  [&](std::size_t server, std::size_t) { return before[server] && !after[server]; });
+        return outcomes;
+    }
+
+    /// Replaces each of `outcomes` for which `is_due(server, number of the command)` by the outcome of that command.
+    void ask_again(std::vector<Outcomes>& outcomes, const std::vector<Command>& commands, const Haste& haste,
+                   const std::function<bool(std::size_t, std::size_t)>& is_due) const {
         ServerCalls in_flight = calls(haste);
-        std::vector<Outcomes> outcomes = submit(in_flight, commands);
-        std::vector<std::size_t> open(size(), commands.size());
-        std::size_t answered = 0;
-        TimePoint until = (TimePoint::max)();  // each command ends at its own deadline
-        for (std::size_t left = size() * commands.size(); left > 0 && SteadyClock::now() < until;) {
-            std::optional<ServerCalls::Done> done = in_flight.next(until);
-            if (!done) continue;
-            --left;
-            const std::size_t server = done->server;
-            outcomes[server].of_commands[done->tag] = std::move(done->outcome);
-            outcomes[server].received_at = SteadyClock::now();
-            if (--open[server] > 0 || error_in(server, outcomes[server].of_commands.front())) continue;
-            if (++answered == quorum() && haste.quorum_suffices) until = SteadyClock::now() + moment;
+        const Deadline by = deadline();
+        std::vector<std::size_t> open(size());
+        for (std::size_t server = 0; server < size(); ++server) {
+            const Fault late = Fault::maybe_executed("redis at " + connections_[server]->address() +
+                                                     " is slower than the others");
+            for (std::size_t i = 0; i < commands.size(); ++i) {
+                if (!is_due(server, i)) continue;
+                in_flight.submit(server, commands[i], by, i);
+                outcomes[server].of_commands[i] = late;  // until its outcome comes
+                ++open[server];
+            }
         }
+        collect(in_flight, open, outcomes, haste);
+    }
+
+    /// Like `ask` for `count` calls of a script, which `call(number, form)` returns.
+    [[nodiscard]] std::vector<Outcomes> run_script(
+        std::size_t count, const Haste& haste,
+        const std::function<Command(std::size_t, scripts::Form)>& call) const {
+        std::vector<Command> commands;
+        // The first call loads the script for the others, except on the further masters of a cluster. A call of
+        // another script is repeated like theirs.
+        for (std::size_t i = 0; i < count; ++i)
+            commands.push_back(call(i, i == 0 ? scripts::Form::text : scripts::Form::digest));
+        std::vector<Outcomes> outcomes = ask(commands, haste);
+        const auto wants_text = [&outcomes](std::size_t server, std::size_t i) {
+            const Outcome& outcome = outcomes[server].of_commands[i];
+            return i > 0 && outcome.has_reply() && outcome.reply().is(Reply::Kind::error) &&
+                   protocol::wants_script_text(outcome.reply().text());
+        };
+        for (std::size_t i = 1; i < count; ++i) {
+            for (std::size_t server = 0; server < size(); ++server) {
+                if (wants_text(server, i)) commands[i] = call(i, scripts::Form::text);
+            }
+        }
+        ask_again(outcomes, commands, haste, wants_text);
         return outcomes;
     }
 
@@ -163,27 +242,43 @@ class Servers {
 
     /// Returns the fault or the error reply in `outcome`, if any. WRONGTYPE is an answer, not an error.
     [[nodiscard]] std::optional<Error> error_in(std::size_t server, const Outcome& outcome) const {
-        if (!outcome.has_reply()) return Error{outcome.fault().code, outcome.fault().message};
-        const Reply& reply = outcome.reply();
-        if (!reply.is(Reply::Kind::error) || server_error_word(reply.text()) == "WRONGTYPE")
-            return std::nullopt;
-        return error_of(connections_[server]->address(), reply);
+        return admin::error_in(outcome, *connections_[server], "WRONGTYPE");
     }
 
   private:
+    /// How long the other servers get once a quorum has answered.
     static constexpr std::chrono::milliseconds moment{100};
 
-    /// Returns the outcomes that stand if the servers do not answer.
-    std::vector<Outcomes> submit(ServerCalls& in_flight, const std::vector<Command>& commands) const {
-        const Deadline by = deadline();
-        std::vector<Outcomes> outcomes;
-        for (std::size_t server = 0; server < size(); ++server) {
-            for (std::size_t i = 0; i < commands.size(); ++i) in_flight.submit(server, commands[i], by, i);
-            const Fault missing = Fault::maybe_executed("redis at " + connections_[server]->address() +
-                                                        " is slower than the others");
-            outcomes.push_back({std::vector<Outcome>(commands.size(), missing)});
+    [[nodiscard]] protocol::Addresses addresses() const {
+        protocol::Addresses all;
+        for (const auto& each : connections_) all.push_back(each->address());
+        return all;
+    }
+
+    /// Waits for the outcomes, of which each server has so many `open`.
+    void collect(ServerCalls& in_flight, std::vector<std::size_t>& open, std::vector<Outcomes>& outcomes,
+                 const Haste& haste) const {
+        TimePoint until = (TimePoint::max)();  // each command ends at its own deadline
+        while (std::ranges::any_of(open, std::identity{}) && SteadyClock::now() < until) {
+            std::optional<ServerCalls::Done> done = in_flight.next(until);
+            if (!done) continue;
+            outcomes[done->server].of_commands[done->tag] = std::move(done->outcome);
+            outcomes[done->server].received_at = SteadyClock::now();
+            if (--open[done->server] == 0 && haste.quorum_suffices)
+                until = (std::min)(until, end_of_haste(in_flight, open, outcomes));
         }
-        return outcomes;
+    }
+
+    [[nodiscard]] TimePoint end_of_haste(const ServerCalls& in_flight, const std::vector<std::size_t>& open,
+                                         const std::vector<Outcomes>& outcomes) const {
+        std::size_t answered = 0;
+        bool awaits_working_server = false;
+        for (std::size_t server = 0; server < size(); ++server) {
+            if (open[server] == 0 && !error_in(server, outcomes[server].of_commands.front())) ++answered;
+            if (open[server] > 0 && !in_flight.is_dispensable(server)) awaits_working_server = true;
+        }
+        if (answered < quorum()) return (TimePoint::max)();
+        return SteadyClock::now() + (awaits_working_server ? moment : std::chrono::milliseconds{0});
     }
 
     /// `outcomes` are those of GET, PTTL and GET again.
@@ -207,7 +302,9 @@ class Servers {
     std::vector<std::shared_ptr<HiredisConnection>> connections_;
     std::string key_prefix_;
     TimeSpan timeout_;
-    std::shared_ptr<Silences> silences_;
+    std::shared_ptr<RecentOutages> recent_outages_;
+    std::shared_ptr<OutagesOfCall> outages_of_call_;  // null outside `for_one_call()`
+    std::shared_ptr<std::atomic<bool>> are_distinct_ = std::make_shared<std::atomic<bool>>(false);
 };
 
 }  // namespace kunci::detail::admin

@@ -67,6 +67,11 @@ namespace detail {
 
 }  // namespace detail
 
+/// Returns, for example, "0-99" or "7".
+[[nodiscard]] inline std::string range_text(int first, int last) {
+    return std::to_string(first) + (first == last ? "" : '-' + std::to_string(last));
+}
+
 /// Returns the ranges in ascending order, or nothing if the reply is malformed or has a slot twice. So there are
 /// at most 16384. `asked_host`: see `announced_address`.
 [[nodiscard]] inline std::optional<std::vector<SlotRange>> parse_slots(const Reply& reply,
