@@ -55,16 +55,11 @@ inline void print(const Json& document) {
     return reply.is(Reply::Kind::error) && server_error_word(reply.text()) == word;
 }
 
-/// Returns an `Error` if `reply` is an error reply, unless its first word is `expected`.
-[[nodiscard]] inline std::optional<Error> error_of(const HiredisConnection& server, const Reply& reply,
-                                                   std::string_view expected = {}) {
-    if (!reply.is(Reply::Kind::error) || is_error(reply, expected)) return std::nullopt;
-    return detail::admin::error_of(server.address(), reply);
-}
+using detail::admin::error_in;
 
-/// Throws what `error_of` returns.
+/// Throws an `Error` if `reply` is an error reply, unless its first word is `expected`.
 inline void check(const HiredisConnection& server, const Reply& reply, std::string_view expected = {}) {
-    if (const auto error = error_of(server, reply, expected)) throw Error{*error};
+    if (const auto error = error_in(reply, server, expected)) throw Error{*error};
 }
 
 /// Returns 0 unless `digits` begins with a number that fits.

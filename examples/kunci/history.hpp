@@ -9,11 +9,11 @@
 
 #include "answers.hpp"
 #include "durations.hpp"
-#include "holder_digest.hpp"
 #include "leftover.hpp"
 #include "record.hpp"
 
 #include <algorithm>
+#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -25,6 +25,14 @@ namespace kunci::command {
 
 [[nodiscard]] inline std::string history_key(std::string_view lock_key) {
     return std::string{detail::companion_key(detail::admin::history_prefix, lock_key).view()};
+}
+
+/// Returns the `scripts::holder_digest` of an exclusive holder, or 0. Both that and the tenure begin the SHA-1 of its token.
+[[nodiscard]] inline std::int64_t holder_digest_in(const LockStatus& lock) {
+    const std::string digits = lock.tenure.substr(0, 8);
+    std::int64_t digest = 0;
+    std::from_chars(digits.data(), digits.data() + digits.size(), digest, 16);
+    return digest;
 }
 
 struct History {
@@ -43,8 +51,7 @@ struct History {
     /// Returns the holder if it is that of `lock`.
     [[nodiscard]] std::optional<Holder> holder_of(const LockStatus& lock) const {
         const bool is_exclusive = lock.state == LockStatus::State::held && !lock.has_other_type;
-        return is_exclusive && holder && holder->digest == holder_digest_in(lock.tenure) ? holder
-                                                                                         : std::nullopt;
+        return is_exclusive && holder && holder->digest == holder_digest_in(lock) ? holder : std::nullopt;
     }
 
     void add_duration(milliseconds duration) {

@@ -55,7 +55,7 @@ class BalancerCheck {
         for (int i = 0; i < connections; ++i) {
             const Reply reply =
                 ask(connection, timeout(), {"SET", key_, "probe", "NX", "PX", std::to_string(ttl.count())});
-            if (const std::optional<Error> refusal = error_of(connection, reply, "READONLY")) {
+            if (const std::optional<Error> refusal = error_in(reply, connection, "READONLY")) {
                 if (holders_.empty()) break;  // the checks of rights and locks explain it
                 throw Error{*refusal};
             }

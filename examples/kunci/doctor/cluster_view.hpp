@@ -52,16 +52,11 @@ using cluster::Layout;
     return answer;
 }
 
-/// Returns, for example, "0-99" or "7".
-[[nodiscard]] inline std::string range_text(int first, int last) {
-    return std::to_string(first) + (first == last ? "" : '-' + std::to_string(last));
-}
-
 /// Returns the ranges whose master has no address.
 [[nodiscard]] inline std::vector<std::string> slots_without_address(const Layout& layout) {
     std::vector<std::string> ranges;
     for (const Layout::Span& each : layout.spans) {
-        if (master_of(layout, each).port == 0) ranges.push_back(range_text(each.first, each.last));
+        if (master_of(layout, each).port == 0) ranges.push_back(cluster::range_text(each.first, each.last));
     }
     return ranges;
 }

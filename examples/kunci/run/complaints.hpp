@@ -7,7 +7,6 @@
 
 #include "../durations.hpp"
 #include "../history.hpp"
-#include "../holder_digest.hpp"
 #include "../lock_state.hpp"
 #include "../lock_text.hpp"
 #include "../options.hpp"
@@ -88,7 +87,7 @@ namespace kunci::command {
     History history = lock.history;
     const std::optional<History::Holder> known = lock.recorded_holder();
     if (!known && options.shares()) return std::nullopt;
-    History::Holder holder{holder_digest_in(lock.tenure), now};
+    History::Holder holder{holder_digest_in(lock), now};
     if (known) {
         holder = *known;
         // Less than a day, so that each firing of a daily job reports.

@@ -4,7 +4,6 @@
 
 #include "../durations.hpp"
 #include "../history.hpp"
-#include "../holder_digest.hpp"
 #include "../leftover.hpp"
 #include "../lock_state.hpp"
 #include "../options.hpp"
@@ -50,7 +49,7 @@ class HistoryWriter {
         std::optional<Leftover> leftover;
         const auto set_holder = [this, &leftover](History& history, const LockStatus& lock) {
             const auto before = history.holder_of(lock);
-            history.holder = {holder_digest_in(lock.tenure),
+            history.holder = {holder_digest_in(lock),
                               since_,
                               true,
                               options_.restart,

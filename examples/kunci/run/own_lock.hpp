@@ -2,75 +2,60 @@
 
 // Finds a `kunci run` that would wait for the run around it.
 
+#include <kunci/detail/token_kind.hpp>
 #include <kunci/kunci.hpp>
+#include <kunci/scripts/lock_scripts.hpp>
 
-#include "../holder_digest.hpp"
+#include "../answers.hpp"
 #include "../options.hpp"
 #include "../server_set.hpp"
 #include "outer_runs.hpp"
 
 #include <algorithm>
 #include <cstdint>
-#include <iterator>
-#include <optional>
 #include <set>
 #include <stdexcept>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace kunci::command {
 
-/// How the outer runs hold a lock.
-struct OuterHolders {
-    std::int64_t count = 0;
-    bool is_exclusive = false;
-};
-
-/// Looks for the tokens of the outer runs on every server. Ignores errors: the acquire reports them.
-[[nodiscard]] inline OuterHolders outer_holders_of(const std::string& key, const OuterRuns& outer,
-                                                   ServerSet& servers, const Haste& haste) {
-    const auto is_outer = [&outer](const Reply& value) {
-        return value.is(Reply::Kind::string) &&
-               std::ranges::count(outer.holders, holder_digest_of(value.text())) > 0;
-    };
+/// Returns the values and the members that the servers have under `key`. Ignores errors: the acquire reports them.
+[[nodiscard]] inline std::set<std::string> tokens_under(const std::string& key, ServerSet& servers,
+                                                        const Haste& haste) {
     const std::vector<Command> reads{Command{"GET"}.add_key(key),
                                      Command{"ZRANGEBYSCORE"}.add_key(key).add(1).add("+inf")};
-    std::set<std::string> sharers;
+    std::set<std::string> tokens;
     for (const Outcomes& server : servers.ask(reads, haste)) {
         for (const Outcome& outcome : server.of_commands) {
             if (!outcome.has_reply()) continue;
-            if (is_outer(outcome.reply())) return {.count = 1, .is_exclusive = true};
-            for (const Reply& member : outcome.reply().elements()) {
-                if (is_outer(member)) sharers.insert(member.text());
-            }
+            if (outcome.reply().is(Reply::Kind::string)) tokens.insert(outcome.reply().text());
+            for (const Reply& member : outcome.reply().elements()) tokens.insert(member.text());
         }
     }
-    return {.count = std::ssize(sharers)};
+    return tokens;
 }
 
-/// Whether `holders` leave no permit for a run with `options`.
-[[nodiscard]] inline bool is_filled_by(OuterHolders holders, const RunOptions& options,
-                                       LockOperations& locks) {
-    if (holders.count == 0) return false;
-    const auto is_reached = [holders](std::optional<std::int64_t> limit) {
-        return limit && holders.count >= *limit;
-    };
-    if (holders.is_exclusive || !options.shares() || is_reached(options.lock.limit)) return true;
-    if (options.servers.urls.size() > 1) return false;  // a Redlock has no semaphores
-    try {
-        // All holders fit into the lowest of their limits. So the outer runs reach that only if there is no other holder.
-        return is_reached(locks.holders(options.key).limit);
-    } catch (const Error&) {
-        return false;  // the acquire reports it
-    }
+/// Returns how many holders the owner of `token` allows.
+[[nodiscard]] inline std::int64_t limit_in(std::string_view token) {
+    const std::string_view kind = detail::kind_of(token);
+    if (kind.empty()) return 1;
+    return kind == "*" ? detail::no_limit : number_or_zero<std::int64_t>(kind.substr(1));
 }
 
 /// Throws `std::invalid_argument` if the outer runs alone leave no permit in the lock.
 inline void refuse_own_lock(const OuterRuns& outer, const RunOptions& options, ServerSet& servers,
-                            LockOperations& locks, const Haste& haste) {
+                            const Haste& haste) {
     if (outer.holders.empty()) return;
-    const OuterHolders holders = outer_holders_of(servers.key_prefix() + options.key, outer, servers, haste);
-    if (!is_filled_by(holders, options, locks)) return;
+    std::int64_t limit = options.lock.limit.value_or(options.lock.shared ? detail::no_limit : 1);
+    std::int64_t taken = 0;
+    for (const std::string& token : tokens_under(servers.key_prefix() + options.key, servers, haste)) {
+        if (std::ranges::count(outer.holders, scripts::holder_digest(token)) == 0) continue;
+        ++taken;
+        limit = (std::min)(limit, limit_in(token));
+    }
+    if (taken < limit) return;
     throw std::invalid_argument{options.key +
                                 " is held by a kunci run around this one, so the command can never run; "
                                 "take the lock only once, or use another key"};

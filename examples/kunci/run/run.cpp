@@ -194,7 +194,7 @@ class Run final : public Observer {
         const TimePoint until = saturating_add(SteadyClock::now(), options_.lock.wait_timeout);
         const Patience for_lock{patience_for_lock(options_)};
         const Patience for_record{patience_before_job(options_)};
-        refuse_own_lock(outer_, options_, servers_, locks, {true, cancel});
+        refuse_own_lock(outer_, options_, servers_, {true, cancel});
         if (once_per != nullptr) once_per->check(cancel);
         has_complained_ = false;
         for (TimeSpan wait = options_.lock.wait_timeout;;
