@@ -36,8 +36,8 @@ set(examples
     32_edit_lock.cpp
     cron_worker.cpp)
 kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}" "*.cpp" ${examples}
-    kunci/doctor/doctor.cpp kunci/main.cpp kunci/release.cpp kunci/run/run.cpp kunci/run/supervisor.cpp
-    kunci/run/watchdog.cpp kunci/status/status.cpp)
+    kunci/break/break.cpp kunci/break/break_many.cpp kunci/doctor/doctor.cpp kunci/main.cpp kunci/release.cpp
+    kunci/run/run.cpp kunci/run/supervisor.cpp kunci/run/watchdog.cpp kunci/status/status.cpp)
 
 if(NOT TARGET kunci::hiredis)
     message(STATUS "kunci: no examples, since they use kunci::hiredis")

@@ -1,8 +1,10 @@
 # The program `kunci`, for shells and crontabs: what others see of it is in kunci.1.
 #
-# run/, status/ and doctor/ hold what only that subcommand uses, and none includes another. What several use is here.
+# run/, status/, break/ and doctor/ hold what only that subcommand uses, and none includes another. What several use is here.
 
 add_executable(kunci_command
+    break/break.cpp
+    break/break_many.cpp
     doctor/doctor.cpp
     main.cpp
     release.cpp
@@ -16,7 +18,12 @@ if(NOT CMAKE_EXPORT_COMPILE_COMMANDS)  # linters and editors need a command for 
     set_target_properties(kunci_command PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0)
 endif()
 target_compile_definitions(kunci_command PRIVATE KUNCI_VERSION_STRING="${PROJECT_VERSION}")
-target_link_libraries(kunci_command PRIVATE kunci::compiled CLI11::CLI11 nlohmann_json::nlohmann_json)
+target_link_libraries(kunci_command PRIVATE CLI11::CLI11 nlohmann_json::nlohmann_json)
+if(TARGET kunci_prebuilt AND NOT KUNCI_BUILD_TESTS)  # so that packaging builds the engine once; tests want its assertions
+    target_link_libraries(kunci_command PRIVATE kunci_prebuilt kunci::hiredis)
+else()
+    target_link_libraries(kunci_command PRIVATE kunci::compiled)
+endif()
 # Where there is one. It starts faster by a fifth then, and on machines that have an older library.
 option(KUNCI_STATIC_LIBSTDCXX "Link the C++ library into the program kunci; distributions switch this off" ON)
 include(CheckLinkerFlag)

@@ -4,17 +4,21 @@
 
 #include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/adapters/hiredis/url_list.hpp>
+#include <kunci/detail/saved_text.hpp>
 #include <kunci/parse_time.hpp>
 
 #include "environment.hpp"
 #include "messages.hpp"
+#include "typed_words.hpp"
 #include "url_text.hpp"
 
 #include <algorithm>
+#include <cctype>
 #include <cstddef>
 #include <cstring>
 #include <map>
 #include <numeric>
+#include <optional>
 #include <span>
 #include <stdexcept>
 #include <string>
@@ -23,8 +27,6 @@
 #include <vector>
 
 namespace kunci::command {
-
-using Words = std::vector<std::string>;
 
 /// What follows the name of an option.
 enum class Takes { nothing, value, time };
@@ -64,14 +66,14 @@ template <typename Map>
     return best;
 }
 
-/// A command line, brought into the order that CLI11 expects.
+/// A command line, brought into the order that CLI11 expects, with each key and value `encoded`.
 ///
 /// Options may stand before the subcommand. A time may have its unit in a word of its own. The command of
 /// `kunci run` begins behind "--", or else at the first word after the key that is not an option.
 class CommandLine {
   public:
     /// `words` are the arguments without the program's name. Throws `std::invalid_argument` for an unknown
-    /// subcommand or option.
+    /// subcommand or option, and for an option without its value.
     CommandLine(Words words, const Grammar& grammar) : grammar_{grammar}, rest_{std::move(words)} {
         while (next_is_option()) take_option();
         if (rest_.empty()) {
@@ -101,17 +103,43 @@ class CommandLine {
     }
 
     void take_option() {
-        const std::string option = take();
-        options_.push_back(option.substr(0, option.find('=')));
-        own_.push_back(option);
-        const Takes takes = what_follows(options_.back());
-        const bool has_value = option != options_.back();
-        if (takes == Takes::nothing || (!has_value && (rest_.empty() || rest_.front() == "--"))) return;
-        if (!has_value) own_.push_back(take());
-        if (options_.back() == "--redis") reject_unquoted_list();
-        while (takes == Takes::time &&
-               continues_time(own_.back().substr(has_value ? options_.back().size() + 1 : 0)))
-            own_.back() += ' ' + take();
+        const std::string word = take();
+        const std::string name = options_.emplace_back(word.substr(0, word.find('=')));
+        const std::optional<Takes> takes = what_follows(name);
+        const std::optional<std::string> attached =
+            word != name ? std::optional{word.substr(name.size() + 1)} : std::nullopt;
+        if (!takes) return own_.push_back(name);  // `check_options` knows which subcommand lacks it
+        if (takes == Takes::nothing)
+            return own_.push_back(attached ? name + '=' + truth_in(*attached, name) : name);
+        std::string value = attached ? *attached : take_value_of(name);
+        if (name == "--redis") reject_unquoted_list();
+        while (takes == Takes::time && continues_time(value)) value += ' ' + take();
+        own_.insert(own_.end(), {name, encoded(value)});
+    }
+
+    /// An unset variable without quotes leaves no word, and the next option must not take its place.
+    [[nodiscard]] std::string take_value_of(const std::string& option) {
+        if (rest_.empty() || rest_.front() == "--") throw std::invalid_argument(option + " needs a value");
+        const std::string next = rest_.front().substr(0, rest_.front().find('='));
+        if (what_follows(next))
+            throw std::invalid_argument(option + " needs a value, but the option " + next +
+                                        " follows; if that is the value, write " + option + "=VALUE");
+        return take();
+    }
+
+    /// Returns "true" or "false" for the value of a flag, as in --shared=no. An empty value must not switch it on.
+    [[nodiscard]] static std::string truth_in(const std::string& value, const std::string& flag) {
+        std::string word = ' ' + value + ' ';
+        for (char& each : word) each = static_cast<char>(std::tolower(static_cast<unsigned char>(each)));
+        const auto is_among = [&](std::string_view words) {
+            return flag.starts_with("--") && value.find(' ') == std::string::npos &&
+                   words.find(word) != std::string_view::npos;
+        };
+        if (is_among(" true t yes y on enable 1 ")) return "true";
+        if (is_among(" false f no n off disable 0 ")) return "false";
+        throw std::invalid_argument(flag + " takes no value" +
+                                    (flag.starts_with("--") ? " but true or false" : "") + ", and not " +
+                                    in_quotes(value));
     }
 
     /// The second URL would become the key, and its password would be shown and stored. One further URL is no proof of
@@ -127,7 +155,8 @@ class CommandLine {
         const auto is_time = [](const std::string& text) {
             return detail::TimeParser{text}.parse().has_value();
         };
-        if (rest_.empty() || !is_time(time + ' ' + rest_.front())) return false;
+        if (rest_.empty() || detail::unquoted(time).empty() || !is_time(time + ' ' + rest_.front()))
+            return false;
         const auto begins_job = [](const std::string& word) {
             return word == "--" || word == "-c" || word.substr(0, word.find('=')) == "--command";
         };
@@ -136,12 +165,13 @@ class CommandLine {
         return !is_time(time) || (has_key_ && has_job);
     }
 
-    /// The subcommand may not be known yet. An option takes the same in every subcommand that has it.
-    [[nodiscard]] Takes what_follows(const std::string& option) const {
+    /// Returns nothing for an unknown option. The subcommand may not be known yet, so an option takes the same in every
+    /// subcommand that has it.
+    [[nodiscard]] std::optional<Takes> what_follows(const std::string& option) const {
         for (const auto& [name, options] : grammar_) {
             if (const auto known = options.find(option); known != options.end()) return known->second;
         }
-        return Takes::nothing;
+        return is_about_kunci(option) ? std::optional{Takes::nothing} : std::nullopt;
     }
 
     void take_subcommand() {
@@ -153,11 +183,16 @@ class CommandLine {
         }
         if (!grammar_.contains(subcommand_)) {
             check_options();  // the word may be the value of a misspelt option
-            const bool wants_list = subcommand_ == "list" || subcommand_ == "ls";
-            refuse("unknown subcommand \"" + subcommand_ + '"',
-                   wants_list ? "status" : closest(subcommand_, grammar_), "kunci");
+            refuse("unknown subcommand " + in_quotes(subcommand_), subcommand_meant(), "kunci");
         }
         own_.insert(own_.begin(), subcommand_);
+    }
+
+    [[nodiscard]] std::string subcommand_meant() const {
+        if (subcommand_ == "list" || subcommand_ == "ls") return "status";
+        const Words names_for_break{"unlock", "clear", "delete", "del", "rm", "remove", "reset", "purge"};
+        return std::ranges::count(names_for_break, subcommand_) > 0 ? "break"
+                                                                    : closest(subcommand_, grammar_);
     }
 
     void take_arguments() {
@@ -166,14 +201,14 @@ class CommandLine {
             if (next_is_option()) {
                 take_option();
             } else if (!has_command || !std::exchange(has_key_, true)) {
-                own_.push_back(take());
+                own_.push_back(encoded(take()));
             } else {
                 break;
             }
         }
         check_options();
-        while (!has_command && !rest_.empty()) own_.push_back(take());
         if (!rest_.empty() && rest_.front() == "--") take();
+        while (!has_command && !rest_.empty()) own_.push_back(encoded(take()));
     }
 
     void check_without_subcommand() const {
@@ -198,8 +233,9 @@ class CommandLine {
         for (const std::string& option : options_) {
             if (known.contains(option) || is_about_kunci(option)) continue;
             const std::string guess = meant_by(option, known);
-            if (!has_subcommand) refuse("unknown option " + option, guess, "kunci");
-            refuse(subcommand_ + " does not know the option " + option, guess, "kunci " + subcommand_);
+            if (!has_subcommand) refuse("unknown option " + without_passwords(option), guess, "kunci");
+            refuse(subcommand_ + " does not know the option " + without_passwords(option), guess,
+                   "kunci " + subcommand_);
         }
     }
 
@@ -214,9 +250,8 @@ class CommandLine {
 
     [[noreturn]] static void refuse(const std::string& what, const std::string& guess,
                                     const std::string& help) {
-        throw std::invalid_argument(without_passwords(what) + (guess.empty()
-                                                                   ? "; see " + help + " --help"
-                                                                   : "; did you mean " + guess + '?'));
+        throw std::invalid_argument(
+            what + (guess.empty() ? "; see " + help + " --help" : "; did you mean " + guess + '?'));
     }
 
     const Grammar& grammar_;
@@ -226,6 +261,17 @@ class CommandLine {
     std::string subcommand_;
     bool has_key_ = false;  // of `kunci run`
 };
+
+/// Returns what kunci.bash offers, one word on each line: the options of a subcommand, or else the subcommands.
+[[nodiscard]] inline std::string words_to_complete(const std::string& subcommand, const Grammar& grammar) {
+    std::string lines;
+    if (const auto found = grammar.find(subcommand); found != grammar.end()) {
+        for (const auto& [name, unused] : found->second) lines += name.starts_with("--") ? name + '\n' : "";
+    } else {
+        for (const auto& [name, unused] : grammar) lines += name + '\n';
+    }
+    return lines;
+}
 
 /// Returns the command that runs `line` in the shell that flock(1) and cron(8) would take.
 [[nodiscard]] inline Words in_shell(const std::string& line) {

@@ -5,6 +5,8 @@
 #include <kunci/parse_time.hpp>
 #include <kunci/time.hpp>
 
+#include "terminal_width.hpp"
+
 #include <time.h>
 
 #include <algorithm>
@@ -64,7 +66,8 @@ using Moment = milliseconds;
     return moment + wall_clock() - this_moment();
 }
 
-/// Formats a time of the wall clock as local time: "18:30:00" for today, else "2026-12-20 18:30:00".
+/// Formats a time of the wall clock as local time: "18:30:00" for today, else "2026-12-20 18:30:00". On a terminal,
+/// the zone follows.
 [[nodiscard]] inline std::string time_of_day(Moment on_wall) {
     const auto format = [](Moment moment, const char* pattern) {
         const std::time_t seconds = std::chrono::floor<std::chrono::seconds>(moment).count();
@@ -73,7 +76,8 @@ using Moment = milliseconds;
         std::array<char, 64> text{};
         return std::string{text.data(), std::strftime(text.data(), text.size(), pattern, &local)};
     };
-    return format(on_wall, format(on_wall, "%F") == format(wall_clock(), "%F") ? "%T" : "%F %T");
+    const bool is_today = format(on_wall, "%F") == format(wall_clock(), "%F");
+    return format(on_wall, is_today ? "%T" : "%F %T") + (prints_to_terminal() ? format(on_wall, " %Z") : "");
 }
 
 }  // namespace kunci::command

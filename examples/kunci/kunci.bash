@@ -1,10 +1,10 @@
-# Completion of kunci for bash. The subcommands and options come from the program's --help.
+# Completion of kunci for bash. The subcommands and options come from `kunci __complete [SUBCOMMAND]`.
 # shellcheck shell=bash
 
 _kunci() {
     local current=${COMP_WORDS[COMP_CWORD]} subcommands subcommand='' at words
     COMPREPLY=()
-    subcommands=$("${COMP_WORDS[0]}" --help 2>/dev/null | sed -n '/^Subcommands:/,$s/^  \([a-z]*\) .*/\1/p')
+    subcommands=$("${COMP_WORDS[0]}" __complete 2>/dev/null)
     for ((at = 1; at < COMP_CWORD; at++)); do
         if [ -z "$subcommand" ]; then # options can come before it
             if grep -qxF -- "${COMP_WORDS[at]}" <<<"$subcommands"; then subcommand=${COMP_WORDS[at]}; fi
@@ -19,8 +19,7 @@ _kunci() {
     done
     if [[ $current == -* ]]; then
         # Without a subcommand, those of doctor: the options of the servers.
-        words=$("${COMP_WORDS[0]}" "${subcommand:-doctor}" --help 2>/dev/null | grep -oE '^  [^ ]*--[a-z-]+' |
-            grep -oE -- '--[a-z-]+')
+        words=$("${COMP_WORDS[0]}" __complete "${subcommand:-doctor}" 2>/dev/null)
     elif [ -z "$subcommand" ]; then
         words=$subcommands
     fi

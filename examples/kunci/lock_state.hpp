@@ -101,21 +101,14 @@ inline void note_running(LastRuns& runs, const LockStatus& lock, const History& 
 /// Reads the locks named `keys`, and then their records.
 [[nodiscard]] inline std::vector<LockState> read_locks(const ServerSet& servers,
                                                        const std::vector<std::string>& keys) {
-    std::vector<LockStatus> locks = servers.admin().status_of_all(keys);
+    const detail::admin::Servers in_one_call = servers.for_one_call();
+    std::vector<LockStatus> locks = LockAdmin{in_one_call}.status_of_all(keys);
     std::vector<LockState> states;
-    // Without an answer, another timeout would only add to the wait.
-    const auto has_no_answer = [&](const LockStatus& lock) {
-        return lock.state == State::unknown && lock.errors.size() == servers.size();
-    };
-    if (std::ranges::all_of(locks, has_no_answer)) {
-        for (LockStatus& each : locks) states.push_back({std::move(each), servers.size()});
-        return states;
-    }
     detail::admin::in_rounds(std::span{locks}, [&](std::span<LockStatus> some) {
         std::vector<std::string> wanted;
         for (const LockStatus& each : some)
             std::ranges::move(keys_of_records(servers, each.key), std::back_inserter(wanted));
-        const std::vector<Copies> all = servers.read(wanted, {});
+        const std::vector<Copies> all = in_one_call.read(wanted, {});
         const std::size_t per_lock = wanted.size() / some.size();
         for (std::size_t i = 0; i < some.size(); ++i)
             states.push_back(state_of(std::move(some[i]), std::span{all}.subspan(i * per_lock, per_lock)));
@@ -123,7 +116,8 @@ inline void note_running(LastRuns& runs, const LockStatus& lock, const History& 
     return states;
 }
 
-/// Reads a lock and its records in one round trip, and its holders only if GET cannot tell them.
+/// Reads a lock and its records in one round trip, and its holders only if GET cannot tell them. The result is not for a
+/// break: only an exclusive holder has its whole tenure.
 [[nodiscard]] inline LockState glance_at(const ServerSet& servers, const std::string& key,
                                          const Haste& haste) {
     std::vector<std::string> keys = keys_of_records(servers, key);
@@ -158,6 +152,14 @@ inline void note_running(LastRuns& runs, const LockStatus& lock, const History& 
         }
     }
     return locks;
+}
+
+/// Tells a user who has typed a pattern for a key, since the lock of that name is free. `subcommand` has the option --prefix.
+inline void warn_of_pattern(const LockState& lock, const std::string& subcommand) {
+    if (lock.key.find_first_of("*?") == std::string::npos || lock.state != State::free || lock.is_in_use())
+        return;
+    say("a KEY is a name, and " + lock.key + " is no pattern; for all locks that begin alike, use kunci " +
+        subcommand + " --prefix TEXT");
 }
 
 /// Returns the distinct errors in `locks`, as one line.

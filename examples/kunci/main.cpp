@@ -1,9 +1,7 @@
 // The program `kunci`: runs a command under a distributed lock, and inspects and manages locks. See kunci.1
 // or `kunci --help`.
 
-#include <kunci/detail/whole_number.hpp>
 #include <kunci/error.hpp>
-#include <kunci/parse_time.hpp>
 #include <kunci/version.hpp>
 
 #include "address_map.hpp"
@@ -15,17 +13,20 @@
 #include "messages.hpp"
 #include "options.hpp"
 #include "passwords.hpp"
+#include "typed_words.hpp"
 #include "urls.hpp"
 
 #include <CLI/CLI.hpp>
 #include <unistd.h>
 
+#include <cstddef>
 #include <cstdint>
 #include <cstdlib>
 #include <exception>
 #include <functional>
 #include <iostream>
 #include <memory>
+#include <optional>
 #include <span>
 #include <stdexcept>
 #include <string>
@@ -35,49 +36,40 @@ namespace {
 
 using namespace kunci::command;
 
-/// Adds an option that takes a duration, such as "30s".
-void add_time(CLI::App& app, const std::string& name, const std::string& help,
-              const std::function<void(kunci::TimeSpan)>& set) {
-    const auto parse = [set, name](const std::string& text) {
-        try {
-            set(kunci::parse_time(text));
-        } catch (const std::invalid_argument& error) {
-            throw std::invalid_argument{name + ": " +
-                                        without_passwords(std::string{without_name(error.what())})};
-        }
-    };
-    app.add_option_function<std::string>(name, parse, help)->type_name("TIME");
-}
-void add_time(CLI::App& app, const std::string& name, const std::string& help, kunci::TimeSpan& value) {
-    add_time(app, name, help, [&value](kunci::TimeSpan time) { value = time; });
-}
+/// The settings that are read only after all options, because they compete with others or with the environment.
+struct Postponed {
+    std::optional<std::string> url_file;
+    std::optional<std::string> password_file;
+    AddressMap addresses;
+    std::optional<std::string> shell_line;
+};
 
 void add_exit_code(CLI::App& app, const std::string& name, const std::string& help, int& value) {
-    app.add_option(name, value, help + " [default: " + std::to_string(value) + "]")
-        ->check(CLI::Range(0, 255).description(""))
-        ->type_name("N");
+    add_number(app, name, help + " [default: " + std::to_string(value) + "]", Range<int>{0, 255}, value);
 }
 
-void add_servers(CLI::App& app, ServerOptions& servers) {
-    app.option_defaults()->group("Servers");
-    app.add_option("--redis", servers.urls,
-                   "Redis server; repeat it for a Redlock on several servers [default: $KUNCI_REDIS_URL]")
-        ->type_name("URL")
-        ->allow_extra_args(false);
-    app.add_option("--url-file",
-                   "Read the server URLs from this file, instead of --redis [default: $KUNCI_REDIS_URL_FILE]")
-        ->type_name("FILE");
-    app.add_option(
-           "--password-file",
-           "Read the password from this file, for URLs that have none [default: $KUNCI_REDIS_PASSWORD_FILE]")
-        ->type_name("FILE");
-    app.add_option("--key-prefix", servers.client.key_prefix,
-                   "Prefix of the lock keys in Redis [default: lock:]")
-        ->type_name("TEXT");
-    add_time(app, "--operation-timeout",
-             "Timeout of each Redis command, without retries [default: 1s, with retries for 10s]",
-             [&servers](kunci::TimeSpan time) {
-                 servers.client.operation_timeout = time;
+void add_servers(CLI::App& app, ServerOptions& servers, Postponed& postponed) {
+    app.option_defaults()->group(group_of_servers);
+    add_texts(app,
+              {"--redis", "URL",
+               "Redis server; repeat it for a Redlock on several servers [default: $KUNCI_REDIS_URL]"},
+              [&servers](const std::string& url) { servers.urls.push_back(url); });
+    add_text(app,
+             {"--url-file", "FILE",
+              "Read the server URLs from this file, instead of --redis [default: $KUNCI_REDIS_URL_FILE]"},
+             postponed.url_file);
+    add_text(
+        app,
+        {"--password-file", "FILE",
+         "Read the password from this file, for URLs that have none [default: $KUNCI_REDIS_PASSWORD_FILE]"},
+        postponed.password_file);
+    add_text(app, {"--key-prefix", "TEXT", "Prefix of the lock keys in Redis [default: lock:]"},
+             servers.client.key_prefix);
+    add_text(app,
+             {"--operation-timeout", "TIME",
+              "Timeout of each Redis command, without retries [default: 1s, with retries for 10s]"},
+             [&servers](const std::string& text) {
+                 servers.client.operation_timeout = time_in(text, "--operation-timeout");
                  servers.patience = {};  // the user has said how long to wait for an answer
              });
     kunci::HiredisOptions& connection = servers.connection;
@@ -85,75 +77,81 @@ void add_servers(CLI::App& app, ServerOptions& servers) {
         app, "--min-uptime",
         "Use a server only after it has been up this long, in case a restart lost its locks [default: 0]",
         connection.min_uptime);
-    app.add_option(
-           "--acknowledged-by", connection.acknowledged_by,
-           "Number of replicas that must acknowledge a lock before it counts as acquired [default: 0]")
-        ->check(CLI::Range(0, 1000).description(""))
-        ->type_name("N");
+    add_number(app, "--acknowledged-by",
+               "Number of replicas that must acknowledge a lock before it counts as acquired [default: 0]",
+               Range<int>{0, 1000}, connection.acknowledged_by);
     const auto add_file = [&app](const char* name, const char* help, std::string& value) {
-        app.add_option(name, value, help)->type_name("FILE");
+        add_text(app, {name, "FILE", help}, value);
     };
     add_file("--tls-ca-file",
              "CA certificates to verify the server with, in PEM format [default: the system's]",
              connection.tls_ca_file);
     add_file("--tls-cert-file", "Client certificate, in PEM format", connection.tls_cert_file);
     add_file("--tls-key-file", "Private key of the client certificate", connection.tls_key_file);
-    app.add_option("--tls-server-name", connection.tls_server_name,
-                   "Name to expect in the server's certificate [default: the host in the URL]")
-        ->type_name("TEXT");
+    add_text(app,
+             {"--tls-server-name", "TEXT",
+              "Name to expect in the server's certificate [default: the host in the URL]"},
+             connection.tls_server_name);
     app.add_flag(
         std::string{accept_anybody_flag}, connection.tls_dangerously_accept_anybody,
         "Do not verify the server's certificate. Anybody on the network can then pose as the server, "
         "read the password and grant locks");
     app.add_flag("--sentinel-without-tls", connection.sentinel_without_tls,
                  "Use TLS for the master, but not for the sentinels");
-    const auto set_map = [&connection](const Words& rules) {
-        AddressMap map;
-        for (const std::string& each : rules) map.add(each);
-        connection.map_address = map;
-    };
-    app.add_option_function<Words>(
-           "--map-address", set_map,
-           "Connect to TO when a sentinel or a cluster announces the address FROM; may be repeated")
-        ->type_name("FROM=TO")
-        ->allow_extra_args(false);
+    add_texts(app,
+              {"--map-address", "FROM=TO",
+               "Connect to TO when a sentinel or a cluster announces the address FROM; may be repeated"},
+              [&connection, &postponed](const std::string& rule) {
+                  postponed.addresses.add(rule);
+                  connection.map_address = postponed.addresses;
+              });
     app.option_defaults()->group("Options");
 }
 
 /// Returns the URLs that the user has named. An option wins over the environment, which is then not read.
-[[nodiscard]] Words named_urls(const Words& values_of_redis, const CLI::Option& file) {
-    if (file.empty()) return values_of_redis.empty() ? urls_of_environment() : urls_in(values_of_redis);
+[[nodiscard]] Words named_urls(const Words& values_of_redis, const std::optional<std::string>& file) {
+    if (!file) return values_of_redis.empty() ? urls_of_environment() : urls_in(values_of_redis);
     if (!values_of_redis.empty()) throw std::invalid_argument{"give --redis or --url-file, not both"};
-    return urls_in_file({file.as<std::string>(), "--url-file"});
+    return urls_in_file({*file, "--url-file"});
 }
 
 /// Takes from the environment what the command line has left open.
-void complete_servers(const CLI::App& app, ServerOptions& servers) {
-    servers.urls = named_urls(servers.urls, *app.get_option("--url-file"));
+void complete_servers(const Postponed& postponed, ServerOptions& servers) {
+    servers.urls = named_urls(servers.urls, postponed.url_file);
     servers.is_default = servers.urls.empty();
     if (servers.is_default) servers.urls = {"redis://127.0.0.1"};
-    const CLI::Option& file = *app.get_option("--password-file");
     const Password password =
-        file.empty()
-            ? password_of_environment("KUNCI_REDIS_PASSWORD", as_typed(variable("KUNCI_REDIS_PASSWORD")))
-            : password_in_file(file.as<std::string>(), "--password-file");
+        postponed.password_file
+            ? password_in_file(*postponed.password_file, "--password-file")
+            : password_of_environment("KUNCI_REDIS_PASSWORD", as_typed(variable("KUNCI_REDIS_PASSWORD")));
     servers.connection.credentials = credentials_of(password);
     servers.connection.sentinel_user = variable("KUNCI_SENTINEL_USER");
     servers.connection.sentinel_credentials = credentials_of(
         password_of_environment("KUNCI_SENTINEL_PASSWORD", variable("KUNCI_SENTINEL_PASSWORD")));
 }
 
-CLI::Option& add_key(CLI::App& app, std::string& key) {
-    return *app.add_option("KEY", key, "Name of the lock")->type_name("")->required();
+void add_key(CLI::App& app, std::string& key) {
+    add_text(app, {"KEY", "", "Name of the lock"}, key);
+}
+void add_keys(CLI::App& app, const std::string& help, Words& keys) {
+    add_texts(app, {"KEY", "", help}, [&keys](const std::string& key) { keys.push_back(key); });
+}
+/// An empty text, as from an unset variable, would select every lock.
+void add_condition(CLI::App& app, const std::string& name, const std::string& help,
+                   std::optional<std::string>& condition) {
+    add_text(app, {name, "TEXT", help}, [name, &condition](const std::string& text) {
+        if (text.empty()) throw std::invalid_argument{name + " is empty; is a variable not set?"};
+        condition = text;
+    });
 }
 void add_json(CLI::App& app, bool& json) {
     app.add_flag("--json", json, "Print the result as JSON");
 }
 
-void add_run(CLI::App& app, RunOptions& options) {
-    app.formatter(std::make_shared<RunHelp>());
-    add_key(app, options.key).required(false);  // `complete_run` reports a missing key
-    app.add_option("-c,--command", "Run LINE with the shell, instead of COMMAND")->type_name("LINE");
+void add_run(CLI::App& app, RunOptions& options, Postponed& postponed) {
+    add_key(app, options.key);
+    add_text(app, {"-c,--command", "LINE", "Run LINE with the shell, instead of COMMAND"},
+             postponed.shell_line);
     add_time(app, "--ttl",
              "Time until the lock expires if this machine dies; it is refreshed while the command runs "
              "[default: 30s]",
@@ -172,17 +170,12 @@ void add_run(CLI::App& app, RunOptions& options) {
              options.lock.lock_delay);
     app.add_flag("--shared", options.lock.shared,
                  "Take a shared (read) lock, which other commands with --shared can hold at the same time");
-    const auto set_limit = [&options](const std::string& text) {  // CLI11 would read 010 as 8
-        options.lock.limit = kunci::detail::whole_number<std::int64_t>(text).value_or(0);
-        if (*options.lock.limit < 1 || *options.lock.limit > 1'000'000'000)
-            throw CLI::ValidationError{"--limit", "it must be a number from 1 to 1000000000"};
-    };
-    app.add_option_function<std::string>(
-           "--limit", set_limit,
-           "Let up to N commands hold the lock at once, as a semaphore [default: 1; unlimited with --shared]")
-        ->type_name("N");
+    add_number(
+        app, "--limit",
+        "Let up to N commands hold the lock at once, as a semaphore [default: 1; unlimited with --shared]",
+        Range<std::int64_t>{1, 1'000'000'000, false}, options.lock.limit);
     add_time(app, "--max-hold", "Terminate the command if it runs longer than this [default: unlimited]",
-             [&options](kunci::TimeSpan time) { options.lock.max_hold = time; });
+             options.lock.max_hold);
     add_time(app, "--once-per", "Run only once per period, such as 1h or 1d, across all machines",
              options.once_per);
     app.add_flag("--retry-failed", options.retry_failed,
@@ -193,11 +186,11 @@ void add_run(CLI::App& app, RunOptions& options) {
     add_time(app, "--warn-after",
              "Warn if another process has held the lock longer than this [default: 1d, or 10 times the usual "
              "run time]",
-             [&options](kunci::TimeSpan time) { options.warn_after = time; });
+             options.warn_after);
     add_time(app, "--grace",
              "If the lock cannot be refreshed, send SIGTERM to the command this long before the lock expires "
              "[default: a quarter of the TTL]",
-             [&options](kunci::TimeSpan time) { options.grace = time; });
+             options.grace);
     app.add_flag_callback(
         "--no-fencing", [&options] { options.lock.fencing = false; },
         "Do not request a fencing token; the command gets no $KUNCI_FENCING_TOKEN");
@@ -207,9 +200,8 @@ void add_run(CLI::App& app, RunOptions& options) {
     app.add_flag_callback(
         "--no-heartbeat", [&options] { options.servers.client.heartbeat = false; },
         "Do not check the lock between refreshes; saves Redis commands, but a loss is noticed later");
-    app.add_option("--label", options.servers.client.label,
-                   "Name of this holder, as shown by kunci status [default: HOST:PID]")
-        ->type_name("TEXT");
+    add_text(app, {"--label", "TEXT", "Name of this holder, as shown by kunci status [default: HOST:PID]"},
+             options.servers.client.label);
     add_exit_code(app, "--busy-exit-code",
                   "Exit code if the lock is taken, or the command has already run in this period",
                   options.busy_exit_code);
@@ -217,6 +209,58 @@ void add_run(CLI::App& app, RunOptions& options) {
                   options.trouble_exit_code);
     add_exit_code(app, "--lost-exit-code", "Exit code if the lock is lost while the command runs",
                   options.lost_exit_code);
+}
+
+void add_status(CLI::App& app, StatusOptions& options) {
+    add_keys(app, "Locks to show in detail [default: list all held locks]", options.keys);
+    add_condition(app, "--prefix", "Without KEY: list only the locks whose names begin with TEXT",
+                  options.prefix);
+    add_number(app, "--limit", "Without KEY: list at most N locks and N jobs [default: 100]",
+               Range<std::size_t>{1, 1'000'000}, options.limit);
+    app.add_flag("--watch", options.watch, "Update the output every second until interrupted");
+    add_json(app, options.json);
+}
+
+void add_release(CLI::App& app, ReleaseOptions& options) {
+    add_key(app, options.key);
+    add_text(app, {"--token", "TOKEN", "Token that the holder got with the lock"}, options.token);
+    add_json(app, options.json);
+}
+
+void add_break(CLI::App& app, BreakOptions& options) {
+    kunci::LockSelection& selection = options.selection;
+    add_keys(app, "Names of the locks", selection.names);
+    add_condition(app, "--prefix", "Break the locks whose names begin with TEXT", selection.prefix);
+    add_condition(app, "--label", "Break what the holder with this label has", selection.label);
+    add_condition(app, "--label-prefix",
+                  "Break what the holders have whose labels begin with TEXT, such as HOST: for each kunci "
+                  "run on that host",
+                  selection.label_prefix);
+    app.add_flag("--all", selection.everything, "Break every lock");
+    add_text(app,
+             {"--notice", "TIME",
+              "How long a broken lock stays taken, so that a live holder can notice; \"lease\" waits until "
+              "its lease has ended [default: 1.5s]"},
+             [&options](const std::string& text) {
+                 options.notice =
+                     text == "lease" ? kunci::BreakOptions::until_lease_ends : time_in(text, "--notice");
+             });
+    app.add_flag("--dry-run", options.dry_run, "Only show what would be broken");
+    app.add_flag("-y,--yes", options.yes, "Do not ask for confirmation");
+    add_json(app, options.json);
+}
+
+void check_break(const BreakOptions& options) {
+    const kunci::LockSelection& selection = options.selection;
+    const bool is_narrowed =
+        !selection.names.empty() || selection.prefix || selection.label || selection.label_prefix;
+    if (!is_narrowed && !selection.everything)
+        throw std::invalid_argument(
+            "break needs a KEY, --prefix, --label, --label-prefix or --all; see kunci break --help");
+    if (is_narrowed && selection.everything)
+        throw std::invalid_argument("--all excludes a KEY, --prefix, --label and --label-prefix");
+    if (!selection.names.empty() && selection.prefix)
+        throw std::invalid_argument("give a KEY or --prefix, not both");
 }
 
 /// Returns the names of all subcommands and their options.
@@ -238,47 +282,45 @@ void add_run(CLI::App& app, RunOptions& options) {
 /// The subcommands and their parsed options.
 class Subcommands {
   public:
-    explicit Subcommands(CLI::App& app)
-        : app_{app}, run_app_{add(app, "run", "Run a command while holding a lock", run_, run)} {
-        add_run(run_app_, run_);
-
-        CLI::App& status_app =
-            add(app, "status", "Show who holds locks, and when jobs last ran", status_, status);
-        status_app.add_option("KEY", status_.keys, "Locks to show in detail [default: list all held locks]")
-            ->type_name("");
-        status_app
-            .add_option("--limit", status_.limit,
-                        "Without KEY: list at most N locks and N jobs [default: 100]")
-            ->check(CLI::Range(1, 1'000'000).description(""))
-            ->type_name("N");
-        status_app.add_flag("--watch", status_.watch, "Update the output every second until interrupted");
-        add_json(status_app, status_.json);
-
-        CLI::App& release_app =
-            add(app, "release", "Release a lock, given its holder's token", release_, release);
-        add_key(release_app, release_.key);
-        release_app.add_option("--token", release_.token, "Token that the holder got with the lock")
-            ->type_name("TOKEN")
-            ->required();
-        add_json(release_app, release_.json);
-
-        CLI::App& break_app =
-            add(app, "break", "Release a lock by force, whoever holds it", break_, break_lock);
-        add_key(break_app, break_.key);
-        break_app.add_flag("-y,--yes", break_.yes, "Do not ask for confirmation");
-        add_json(break_app, break_.json);
-
-        CLI::App& doctor_app =
-            add(app, "doctor", "Check that the servers are set up well for locks", doctor_, doctor);
-        add_json(doctor_app, doctor_.json);
+    explicit Subcommands(CLI::App& app) : app_{app} {
+        add_run(
+            add("run", "Run a command while holding a lock",
+                "kunci run KEY [OPTIONS] -- COMMAND [ARGUMENT...]\n       kunci run KEY [OPTIONS] -c LINE\n",
+                run_, run),
+            run_, postponed_);
+        add_status(add("status", "Show who holds locks, and when jobs last ran",
+                       "kunci status [OPTIONS] [KEY...]\n", status_, status),
+                   status_);
+        add_release(add("release", "Release a lock, given its holder's token",
+                        "kunci release [OPTIONS] KEY --token TOKEN\n", release_, release),
+                    release_);
+        add_break(add("break", "Release locks by force, whoever holds them",
+                      "kunci break [OPTIONS] KEY...\n       kunci break [OPTIONS] --prefix TEXT | --label "
+                      "TEXT | --all\n",
+                      break_, break_locks),
+                  break_);
+        add_json(add("doctor", "Check that the servers are set up well for locks", "kunci doctor [OPTIONS]\n",
+                     doctor_, doctor),
+                 doctor_.json);
     }
 
     /// Parses the arguments of the program, and hides the secrets in them.
     void parse(std::span<char*> arguments) {
         const Grammar grammar = grammar_of(app_);
-        const CommandLine line{{arguments.begin(), arguments.end()}, grammar};
+        const Words words{arguments.begin(), arguments.end()};
+        if (!words.empty() && words.front() == "__complete") {
+            work_ = [text = words_to_complete(words.back(), grammar)] {
+                return std::cout << text ? 0 : exit_code::trouble;
+            };
+            return;
+        }
+        const CommandLine line{words, grammar};
         app_.parse(Words{line.own().rbegin(), line.own().rend()});  // CLI11 wants the last word first
-        if (run_app_.parsed()) complete_run(line.command());
+        if (app_.got_subcommand("run")) complete_run(*app_.get_subcommand("run"), line.command());
+        if (app_.got_subcommand("release")) check_release(*app_.get_subcommand("release"));
+        if (app_.got_subcommand("break")) check_break(break_);
+        if (!status_.keys.empty() && status_.prefix)
+            throw std::invalid_argument("give a KEY or --prefix, not both");
         hide_secrets(arguments.first(arguments.size() - line.command().size()), release_.token);
     }
 
@@ -286,16 +328,28 @@ class Subcommands {
     [[nodiscard]] int work() const { return work_(); }
 
   private:
-    void complete_run(const Words& command) {
+    static int break_locks(const BreakOptions& options) {
+        return options.is_of_one_key() ? break_one(options) : break_many(options);
+    }
+
+    static void check_release(const CLI::App& app) {
+        if (app.count("KEY") == 0)
+            throw std::invalid_argument("release needs the KEY of a lock; see kunci release --help");
+        if (app.count("--token") == 0)
+            throw std::invalid_argument(
+                "release needs the holder's --token; to release a lock by force, use kunci break");
+    }
+
+    void complete_run(const CLI::App& app, const Words& command) {
         if (run_.key.empty())
             throw std::invalid_argument("run needs the KEY of a lock; see kunci run --help");
-        const CLI::Option& line = *run_app_.get_option("--command");
-        if (!line.empty() && (!command.empty() || line.as<std::string>().empty()))
+        const std::optional<std::string>& line = postponed_.shell_line;
+        if (line && (!command.empty() || line->empty()))
             throw std::invalid_argument("-c takes the whole command as one argument: -c 'a && b'");
-        run_.command = line.empty() ? command : in_shell(line.as<std::string>());
+        run_.command = line ? in_shell(*line) : command;
         if (run_.command.empty()) {
-            throw std::invalid_argument(without_passwords("run needs a command behind the key: kunci run " +
-                                                          run_.key + " -- COMMAND"));
+            throw std::invalid_argument("run needs a command behind the key: kunci run " +
+                                        without_passwords(run_.key) + " -- COMMAND");
         }
         const bool is_periodic = run_.once_per > kunci::TimeSpan{};
         if (run_.retry_failed && !is_periodic)
@@ -312,9 +366,9 @@ class Subcommands {
                 "; spaces and commas separate independent servers, and nodes that belong together go into "
                 "one URL with redis+sentinel:// or redis+cluster://");
         }
-        if (run_.restart && run_app_.count("--wait-timeout") == 0)
+        if (run_.restart && app.count("--wait-timeout") == 0)
             run_.lock.wait_timeout = (kunci::TimeSpan::max)();
-        if (run_app_.count("--once-per") > 0 && !is_periodic)
+        if (app.count("--once-per") > 0 && !is_periodic)
             say("with --once-per 0 the job runs each time; give a period from 1s on, or leave the option "
                 "out");
         // cron and sudo drop the variable. Then each machine has a lock of its own, and all run the job.
@@ -325,10 +379,12 @@ class Subcommands {
     }
 
     template <typename Options>
-    CLI::App& add(CLI::App& app, const char* name, const char* help, Options& options,
+    CLI::App& add(const char* name, const char* help, const char* usage, Options& options,
                   int (*act)(const Options&)) {
-        CLI::App& added = *app.add_subcommand(name, help);
-        add_servers(added, options.servers);
+        CLI::App& added = *app_.add_subcommand(name, help);
+        added.formatter(std::make_shared<Help>(usage));
+        added.allow_extras();  // the message of CLI11 would show them encoded
+        add_servers(added, options.servers, postponed_);
         added.footer(
             "A TIME is a number with a unit, such as 500ms, 30s or 1h30m.\n"
             "\n"
@@ -340,7 +396,12 @@ class Subcommands {
             "The password can also be given in $KUNCI_REDIS_PASSWORD. To log in to sentinels,\n"
             "set $KUNCI_SENTINEL_USER and $KUNCI_SENTINEL_PASSWORD. See man kunci for more.");
         added.callback([this, &added, &options, act] {
-            complete_servers(added, options.servers);
+            if (const Words extras = added.remaining(); !extras.empty()) {
+                throw std::invalid_argument(added.get_name() + " does not expect the argument " +
+                                            in_quotes(decoded(extras.front())) + "; see kunci " +
+                                            added.get_name() + " --help");
+            }
+            complete_servers(postponed_, options.servers);
             work_ = [&options, act] { return act(options); };
         });
         return added;
@@ -351,9 +412,9 @@ class Subcommands {
     ReleaseOptions release_;
     BreakOptions break_;
     DoctorOptions doctor_;
+    Postponed postponed_;
     std::function<int()> work_;
     CLI::App& app_;
-    CLI::App& run_app_;
 };
 
 }  // namespace
@@ -361,7 +422,7 @@ class Subcommands {
 int main(int argc, char** argv) {
     detach({STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}, true);
     CLI::App app{"Distributed locks on Redis, for shell scripts and cron jobs", "kunci"};
-    app.formatter(std::make_shared<Help>());
+    app.formatter(std::make_shared<Help>("kunci [OPTIONS] SUBCOMMAND\n"));
     app.set_version_flag("--version", std::string{"kunci "} + KUNCI_VERSION_STRING);
     app.require_subcommand(1);
     Subcommands subcommands{app};
@@ -376,7 +437,7 @@ int main(int argc, char** argv) {
     } catch (const CLI::Success& asked) {  // --help, --version
         return app.exit(asked);
     } catch (const CLI::ParseError& error) {
-        say(without_passwords(error.what()) + "; see kunci --help");
+        say(std::string{error.what()} + "; see kunci --help");
         return exit_code::usage;
     } catch (const std::invalid_argument& error) {
         say(with_flag_names(error.what()));

@@ -34,6 +34,11 @@ inline void hide_password(std::span<char> text) {
     return message;
 }
 
+/// Returns an argument for a message.
+[[nodiscard]] inline std::string in_quotes(const std::string& argument) {
+    return '"' + without_passwords(argument) + '"';
+}
+
 /// Escapes a key, a label or a server's words, so that a terminal does not obey them.
 [[nodiscard]] inline std::string printable(std::string_view bytes) {
     return detail::escaped(bytes);
@@ -65,12 +70,6 @@ inline void say(std::string_view text) {
     const std::string line = std::string{name_in_messages} + printable(without_name(text)) + '\n';
     pollfd interest{STDERR_FILENO, POLLOUT, 0};
     if (::poll(&interest, 1, 0) == 0) return;
-    [[maybe_unused]] const ssize_t written = ::write(STDERR_FILENO, line.data(), line.size());
-}
-
-/// Replaces the last line of the terminal on stderr. Empty text erases it.
-inline void show_progress(std::string_view text) {
-    const std::string line = "\r\x1b[K" + std::string{text};
     [[maybe_unused]] const ssize_t written = ::write(STDERR_FILENO, line.data(), line.size());
 }
 

@@ -2,6 +2,7 @@
 
 // The options of `kunci`: one struct per subcommand. main.cpp fills them from the command line.
 
+#include <kunci/adapters/admin/types.hpp>
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/lock_options.hpp>
@@ -66,8 +67,9 @@ struct RunOptions {
 
 struct StatusOptions {
     ServerOptions servers = {};
-    std::vector<std::string> keys = {};  ///< If empty, the locks that are held are listed.
-    std::size_t limit = 100;             ///< The most locks to list.
+    std::vector<std::string> keys = {};                ///< If empty, the locks that are held are listed.
+    std::optional<std::string> prefix = std::nullopt;  ///< Of the names in that list.
+    std::size_t limit = 100;                           ///< The most locks to list.
     bool watch = false;
     bool json = false;
 };
@@ -81,9 +83,17 @@ struct ReleaseOptions {
 
 struct BreakOptions {
     ServerOptions servers = {};
-    std::string key = {};
+    LockSelection selection = {};  ///< Its `names` are the keys as they were typed.
+    TimeSpan notice = kunci::BreakOptions{}.notice;
     bool yes = false;
+    bool dry_run = false;
     bool json = false;
+
+    /// Whether only one key is given. That key is broken even if it is foreign, or a record of --once-per.
+    [[nodiscard]] bool is_of_one_key() const {
+        return selection.names.size() == 1 && !selection.prefix && !selection.label &&
+               !selection.label_prefix && !selection.everything;
+    }
 };
 
 struct DoctorOptions {
@@ -95,7 +105,8 @@ struct DoctorOptions {
 int run(const RunOptions& options);
 int status(const StatusOptions& options);
 int release(const ReleaseOptions& options);
-int break_lock(const BreakOptions& options);
+int break_one(const BreakOptions& options);
+int break_many(const BreakOptions& options);
 int doctor(const DoctorOptions& options);
 
 }  // namespace kunci::command

@@ -3,6 +3,7 @@
 #include <kunci/admin.hpp>
 #include <kunci/engine/admin/servers.hpp>
 
+#include "messages.hpp"
 #include "options.hpp"
 #include "patience.hpp"
 #include "servers.hpp"
@@ -32,7 +33,16 @@ class ServerSet : public detail::admin::Servers {
     /// Sends nothing. Throws `std::invalid_argument` if a URL or an option is invalid.
     explicit ServerSet(const ServerOptions& options) : Servers{connect_all(options), options.client} {}
 
+    /// Throws `std::invalid_argument` for URLs that a lock client refuses.
     [[nodiscard]] LockAdmin admin() const { return LockAdmin{static_cast<const Servers&>(*this)}; }
+
+    /// Returns, for example, "127.0.0.1:6379/0".
+    [[nodiscard]] std::string addresses_in_words() const {
+        std::string text;
+        for (const auto& each : connections())
+            text += (text.empty() ? "" : ", ") + printable(each->address());
+        return text;
+    }
 
     /// Calls `use` with a `DistributedLock` for one server, or a `Redlock` for several. Returns the result of
     /// `use`.

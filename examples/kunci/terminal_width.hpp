@@ -2,8 +2,10 @@
 
 // Measures text, and wraps it to the width of the terminal.
 
+#include <locale.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
+#include <wchar.h>
 
 #include <algorithm>
 #include <cassert>
@@ -24,6 +26,11 @@ inline constexpr std::size_t narrowest_text = 16;
 inline constexpr std::size_t least_indent = 2;
 inline constexpr std::size_t narrowest_line = least_indent + narrowest_text;
 
+/// Whether a person reads stdout. Anywhere else, the output is what scripts rely on.
+[[nodiscard]] inline bool prints_to_terminal() {
+    return ::isatty(STDOUT_FILENO) == 1;
+}
+
 /// Returns the width of the terminal on stdout. No limit for a pipe, a file, or a terminal that tells no size.
 [[nodiscard]] inline LineWidth width_of_stdout() {
     winsize size{};
@@ -31,12 +38,38 @@ inline constexpr std::size_t narrowest_line = least_indent + narrowest_text;
     return (std::max)(std::size_t{size.ws_col}, narrowest_line);
 }
 
-/// Estimates the columns that UTF-8 text takes on a terminal. East Asian scripts and emoji take two.
+/// Returns the first character of UTF-8 text. REQUIRES: `text` is not empty.
+[[nodiscard]] inline std::string_view first_character(std::string_view text) {
+    assert(!text.empty());
+    std::size_t size = 1;
+    while (size < text.size() && (static_cast<unsigned char>(text[size]) & 0xC0U) == 0x80) ++size;
+    return text.substr(0, size);
+}
+
+/// Returns the columns of one character by the system's tables, or nothing if they do not have it. Keys and labels are
+/// UTF-8 whatever the user's locale is.
+[[nodiscard]] inline std::optional<std::size_t> width_by_system(std::string_view character) {
+    static const locale_t utf8 = ::newlocale(LC_CTYPE_MASK, "C.UTF-8", nullptr);
+    if (utf8 == nullptr) return std::nullopt;
+    const locale_t before = ::uselocale(utf8);
+    wchar_t code = 0;
+    mbstate_t state{};
+    const int columns = ::mbrtowc(&code, character.data(), character.size(), &state) == character.size()
+                            ? ::wcwidth(code)
+                            : -1;
+    ::uselocale(before);
+    return columns < 0 ? std::nullopt : std::optional{static_cast<std::size_t>(columns)};
+}
+
+/// Returns the columns that UTF-8 text takes on a terminal.
 [[nodiscard]] inline std::size_t width(std::string_view text) {
     std::size_t columns = 0;
-    for (const char each : text) {
-        const auto byte = static_cast<unsigned char>(each);
-        if (byte < 0x80 || byte >= 0xC0) columns += (byte >= 0xE3 && byte <= 0xED) || byte >= 0xF0 ? 2 : 1;
+    while (!text.empty()) {
+        const std::string_view character = first_character(text);
+        text.remove_prefix(character.size());
+        // In doubt a long character is wide, as East Asian scripts and emoji are. A line that is too short does no harm.
+        columns +=
+            character.size() == 1 ? 1 : width_by_system(character).value_or(character.size() > 2 ? 2 : 1);
     }
     return columns;
 }
@@ -67,10 +100,11 @@ inline constexpr std::size_t narrowest_line = least_indent + narrowest_text;
             const bool fits_behind_lead = width(lead) + (std::max)(width(word), narrowest_text) <= *limit;
             begin_line(fits_behind_lead ? width(lead) : least_indent);
         }
-        for (const char& byte : word) {
-            // Only the first byte of a character has a width, so no character is split.
-            if (width(line) + width({&byte, 1}) > *limit) begin_line(least_indent);
-            line += byte;
+        for (std::string_view rest = word; !rest.empty();) {
+            const std::string_view character = first_character(rest);
+            rest.remove_prefix(character.size());
+            if (width(line) + width(character) > *limit) begin_line(least_indent);
+            line += character;
         }
         line += ' ';
     }

@@ -7,6 +7,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <ctime>
 #include <optional>
 #include <sstream>
 #include <string>
@@ -43,6 +44,25 @@ TEST(Wrapped, indents_further_lines_and_keeps_words_whole_where_it_can) {
     EXPECT_EQ(command::wrapped("bad  ", "write redis://some-host:6379 now", 24),
               "bad  write\n  redis://some-host:6379\n     now\n");
     EXPECT_EQ(command::wrapped("a ", "日本語日本語日本語日本語", 19), "a\n  日本語日本語日本\n  語日本語\n");
+}
+
+TEST(Width, is_that_of_the_systems_tables) {
+    EXPECT_EQ(command::width("（，）；！⏳"), 12U);
+    EXPECT_EQ(command::width("ключ é"), 6U);
+    EXPECT_EQ(command::width("e\u0301ｱ𝐀"), 3U) << "an accent has no width, and the other two are narrow";
+}
+
+TEST(OnTerminal, shows_the_server_of_an_empty_list_and_the_zone_of_a_time) {
+    const RedisServer server;
+    EXPECT_EQ(on_terminal(80, server, {"status"}),
+              "no lock is held under \"lock:\" at 127.0.0.1:" + std::to_string(server.port()) + "/0\n");
+    EXPECT_EQ(kunci_on(server, {"status"}).out, "no lock is held under \"lock:\"\n");
+    ASSERT_EQ(kunci_on(server, {"run", "job", "--once-per=1h", "true"}).exit_code, 0);
+    const std::time_t now = std::time(nullptr);
+    std::tm local{};
+    const std::string zone = std::string{' '} + ::localtime_r(&now, &local)->tm_zone + " on ";
+    EXPECT_PRED2(contains, on_terminal(200, server, {"status", "job"}), zone);
+    EXPECT_FALSE(contains(kunci_on(server, {"status", "job"}).out, zone));
 }
 
 TEST(Table, takes_more_lines_where_it_is_narrow) {

@@ -5,8 +5,8 @@ function(kunci_add_page_test name)
     kunci_add_test(pages.${name} LABEL pages COMMAND bash "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/${name}.sh" ${ARGN})
 endfunction()
 
-kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" contributing.sh crontab.sh exempt_engine.sh fencing_sql.sh
-    fetch_content.sh first_command.sh hello.sh installed.sh packages.sh page.sh prebuilt.sh reference.sh)
+kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" contributing.sh crontab.sh dead_machine.sh exempt_engine.sh
+    fencing_sql.sh fetch_content.sh first_command.sh hello.sh installed.sh packages.sh page.sh prebuilt.sh reference.sh)
 kunci_add_page_test(exempt_engine)
 kunci_add_page_test(fencing_sql)
 kunci_add_page_test(packages)
@@ -26,4 +26,5 @@ endif()
 if(TARGET kunci_command)
     kunci_add_page_test(contributing)
     kunci_add_page_test(crontab $<TARGET_FILE:kunci_command> REDIS)
+    kunci_add_page_test(dead_machine $<TARGET_FILE:kunci_command> REDIS)
 endif()

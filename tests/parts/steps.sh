@@ -40,6 +40,8 @@ by_labels examples gcc "$waiting" 'example usage' examples/all kunci_usage
 by_labels benchmarks gcc "$computing" benchmark kunci_benchmarks
 by_labels calibration gcc 1 calibration kunci_calibration # each test uses all cores
 by_labels boost gcc "$waiting" boost kunci_with_boost
+by_labels newest_cli11 gcc "$waiting" 'command sources' kunci_command_tests
+only_names[newest_cli11]='^command\.(CommandLine|TypedWords|BreakMany|MapAddress)\.|command_docs'
 by_labels peers gcc "$waiting" peers kunci_peers_tests
 by_labels network_core gcc "$waiting" network_core kunci_network_worker
 by_labels network_more gcc "$waiting" network_more kunci_network_worker
@@ -134,6 +136,12 @@ build_part() {
     boost)                             # in build/gcc, so that the engine is built only once
         find_boost
         build_by_labels boost
+        ;;
+    newest_cli11) # it is downloaded each time, so that it stays the newest
+        rm -rf "$root/build/cli11"
+        get_files "$root/build/cli11" include/CLI/CLI.hpp conda-forge:cli11 || die 'this part needs micromamba.'
+        further_options=(-DCLI11_ROOT="$root/build/cli11")
+        build_by_labels newest_cli11
         ;;
     examples)
         further_options=(-DKUNCI_GRPC_EXAMPLE=ON)

@@ -4,9 +4,8 @@
 #include <kunci/engine/admin/own_keys.hpp>
 
 #include "../error_text.hpp"
-#include "../messages.hpp"
+#include "../progress.hpp"
 
-#include <chrono>
 #include <cstddef>
 #include <iterator>
 #include <set>
@@ -25,15 +24,16 @@ struct Found {
 
 /// Reads pages until there are more locks than `limit`, or no more. It keeps one job more than `limit` at most. Shows a
 /// progress line on a terminal if it takes long.
-[[nodiscard]] inline Found search(const LockAdmin& admin, std::size_t limit) {
-    constexpr std::chrono::milliseconds report_interval{200};
+[[nodiscard]] inline Found search(const LockAdmin& admin, const std::string& prefix, std::size_t limit) {
     // A small database fits into one page, so a list that is cut off has the first names of the alphabet.
-    ListOptions options{
-        .page_size = 1000, .time_limit = report_interval, .allow_partial = true, .names_only = true};
+    ListOptions options{.prefix = prefix,
+                        .page_size = 1000,
+                        .time_limit = ProgressLine::interval,
+                        .allow_partial = true,
+                        .names_only = true};
     Found found;
     std::size_t searched = 0;
-    bool shows_progress = false;
-    const TimePoint quiet_until = SteadyClock::now() + report_interval;
+    ProgressLine progress;
     while (true) {
         LockPage page = admin.list(options);
         for (const LockStatus& each : page.locks) {
@@ -48,12 +48,8 @@ struct Found {
         if (page.next.empty() || found.locks.size() > limit) break;
         options.cursor = std::move(page.next);
         searched += page.keys_searched;
-        if (SteadyClock::now() < quiet_until || !is_watched()) continue;
-        shows_progress = true;
-        show_progress("searched about " + std::to_string(searched) + " keys, found " +
-                      std::to_string(found.locks.size()) + " locks");
+        progress.show_search(searched, found.locks.size());
     }
-    if (shows_progress) show_progress("");
     return found;
 }
 

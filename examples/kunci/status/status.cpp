@@ -3,16 +3,14 @@
 #include "../answers.hpp"
 #include "../durations.hpp"
 #include "../lock_state.hpp"
+#include "../lock_table.hpp"
 #include "../lock_text.hpp"
 #include "../messages.hpp"
 #include "../options.hpp"
 #include "../patience.hpp"
 #include "../server_set.hpp"
 #include "../terminal_width.hpp"
-#include "lock_table.hpp"
 #include "search.hpp"
-
-#include <unistd.h>
 
 #include <algorithm>
 #include <chrono>
@@ -37,8 +35,8 @@ struct Overview {
     bool jobs_are_cut_off = false;
 };
 
-[[nodiscard]] Overview list_all(const ServerSet& servers, std::size_t limit) {
-    const Found found = search(servers.admin(), limit);
+[[nodiscard]] Overview list_all(const ServerSet& servers, const std::string& prefix, std::size_t limit) {
+    const Found found = search(servers.admin(), prefix, limit);
     const auto end_of_first = [limit](const std::set<std::string>& names) {
         return std::next(names.begin(), static_cast<std::ptrdiff_t>((std::min)(names.size(), limit)));
     };
@@ -59,8 +57,8 @@ struct Overview {
 }
 
 [[nodiscard]] Overview read_overview(const ServerSet& servers, const StatusOptions& options) {
-    Overview overview =
-        options.keys.empty() ? list_all(servers, options.limit) : Overview{look_up(servers, options.keys)};
+    Overview overview = options.keys.empty() ? list_all(servers, options.prefix.value_or(""), options.limit)
+                                             : Overview{look_up(servers, options.keys)};
     if (overview.errors.empty()) overview.errors = errors_in(overview.locks);
     if (std::ranges::count(overview.locks, State::unknown, &LockState::state) > 0)
         overview.is_reliable = false;
@@ -81,21 +79,25 @@ void print_json(const Overview& overview, const StatusOptions& options) {
     print(document);
 }
 
-void print_text(const Overview& overview, const StatusOptions& options) {
+void print_text(const Overview& overview, const ServerSet& servers, const StatusOptions& options) {
     const LineWidth limit = width_of_stdout();  // for each update, since the window may be resized
     if (!options.keys.empty()) {
         for (const LockState& lock : overview.locks) std::cout << describe(lock, limit);
     } else if (!overview.locks.empty()) {
         std::cout << tabulate(overview.locks, limit);
     } else if (overview.is_reliable && !overview.is_cut_off) {
-        std::cout << "no lock is held under " << printable('"' + options.servers.client.key_prefix) << "\"\n";
+        const std::string text = "no lock is held under " +
+                                 printable('"' + servers.key_prefix() + options.prefix.value_or("")) + '"';
+        std::cout << wrapped("", prints_to_terminal() ? text + " at " + servers.addresses_in_words() : text,
+                             limit);
     }
     if (!overview.jobs.empty()) std::cout << '\n' << tabulate_runs(overview.jobs, limit);
 }
 
-void show(const Overview& overview, const StatusOptions& options) {
-    options.json ? print_json(overview, options) : print_text(overview, options);
+void show(const Overview& overview, const ServerSet& servers, const StatusOptions& options) {
+    options.json ? print_json(overview, options) : print_text(overview, servers, options);
     std::cout.flush();
+    for (const LockState& lock : overview.locks) warn_of_pattern(lock, "status");
     if (!overview.errors.empty()) say(overview.errors);
     if (overview.is_cut_off || overview.jobs_are_cut_off)
         say("there are more than " + counted(options.limit, overview.is_cut_off ? "lock" : "job") +
@@ -104,13 +106,13 @@ void show(const Overview& overview, const StatusOptions& options) {
 
 /// Returns only when the output cannot be written.
 void watch(ServerSet& servers, const StatusOptions& options) {
-    const char* separator = ::isatty(STDOUT_FILENO) == 1 ? "\x1b[H\x1b[2J" : "\n";  // clears the screen
+    const char* separator = prints_to_terminal() ? "\x1b[H\x1b[2J" : "\n";  // clears the screen
     while (std::cout) {
         const TimePoint start = SteadyClock::now();
         const Overview overview = read_overview(servers, options);
         const Duration took = SteadyClock::now() - start;
         if (!options.json) std::cout << separator << time_of_day(wall_clock()) << '\n';
-        show(overview, options);
+        show(overview, servers, options);
         // A large database is searched for at most a third of the time.
         std::this_thread::sleep_for((std::max)(Duration{std::chrono::seconds{1}}, 2 * took));
     }
@@ -127,7 +129,7 @@ int status(const StatusOptions& options) {
     const Overview overview = Patience{options.servers.patience}.reread(
         [&] { return read_overview(servers, options); },
         [](const Overview& read) { return read.is_reliable ? "" : read.errors; });
-    show(overview, options);
+    show(overview, servers, options);
     return overview.is_reliable ? 0 : exit_code::trouble;
 }
 

@@ -1,14 +1,14 @@
 #pragma once
 
-// The table of `kunci status`: one row for each lock, and one column for each fact.
+// The table of `kunci status` and `kunci break`: one row for each lock, and one column for each fact.
 
-#include "../answers.hpp"
-#include "../durations.hpp"
-#include "../lock_state.hpp"
-#include "../lock_text.hpp"
-#include "../messages.hpp"
-#include "../table.hpp"
-#include "../terminal_width.hpp"
+#include "answers.hpp"
+#include "durations.hpp"
+#include "lock_state.hpp"
+#include "lock_text.hpp"
+#include "messages.hpp"
+#include "table.hpp"
+#include "terminal_width.hpp"
 
 #include <algorithm>
 #include <array>

@@ -1,0 +1,58 @@
+#pragma once
+
+// What `kunci break` says to a person, for one lock and for many.
+
+#include <kunci/admin.hpp>
+
+#include "../durations.hpp"
+#include "../messages.hpp"
+#include "../options.hpp"
+#include "../progress.hpp"
+
+#include <unistd.h>
+
+#include <chrono>
+#include <iostream>
+#include <stdexcept>
+#include <string>
+
+namespace kunci::command {
+
+/// Whether the locks are described before the break. With --json that goes to stderr, and only serves the question.
+[[nodiscard]] inline bool is_shown_first(const BreakOptions& options) {
+    return !options.json || !(options.yes || options.dry_run);
+}
+
+/// Throws `std::invalid_argument` if it must ask, and stdin is no terminal.
+[[nodiscard]] inline bool is_confirmed(const std::string& question, const BreakOptions& options) {
+    if (options.yes) return true;
+    if (::isatty(STDIN_FILENO) != 1)
+        throw std::invalid_argument("nobody is there to be asked; to break it, add --yes");
+    say(question + " [y/N]");
+    std::string answer;
+    std::getline(std::cin, answer);
+    return answer == "y" || answer == "Y";
+}
+
+/// Returns the result of `run`, which gets the library's options for the break. A terminal shows how far it has come.
+auto with_progress(const BreakOptions& options, const auto& run) {
+    ProgressLine line;
+    const auto show = [&line](const BreakProgress& progress) {
+        if (progress.done < progress.total)
+            return line.show("took " + std::to_string(progress.done) + " of " +
+                             counted(progress.total, "lock"));
+        line.show("the notice ends in " +
+                  readable(std::chrono::ceil<std::chrono::seconds>(progress.time_left)) +
+                  ", even if you stop kunci now");
+    };
+    return run(kunci::BreakOptions{.notice = options.notice, .on_progress = show});
+}
+
+/// Call after a holder has lost its lock.
+inline void warn_of_live_holders(const BreakOptions& options) {
+    if (options.notice == kunci::BreakOptions::until_lease_ends) return;
+    say("a live holder may still work beside the next one, for up to a third of its ttl; --notice lease "
+        "rules that out");
+}
+
+}  // namespace kunci::command

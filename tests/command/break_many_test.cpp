@@ -1,0 +1,166 @@
+// `kunci break` for several keys, a prefix or a label, and its options for the notice and a dry run.
+#include <kunci/hiredis.hpp>
+
+#include "fixtures.hpp"
+#include "program.hpp"
+#include "support/locks_on_redis.hpp"
+#include "support/redis_server.hpp"
+
+#include <gtest/gtest.h>
+#include <signal.h>
+
+#include <chrono>
+#include <map>
+#include <string>
+
+namespace kunci::test::break_many {
+
+using namespace std::chrono_literals;
+
+class BreakMany : public ::testing::Test {
+  protected:
+    BreakMany() {
+        for (const char* key : {"job:1", "job:2", "mail"})
+            static_cast<void>(locks_.acquire(key, {.ttl = 1h, .label = std::string{"web-3:"} + key}));
+        static_cast<void>(locks_.acquire("job:3", {.ttl = 1h, .label = "web-30:1"}));
+        server_.command({"SET", "lock:job:foreign", "another's", "EX", "600"});
+        server_.command({"SET", "lock:job:daily@last-run", "{}"});
+    }
+
+    /// Returns the names of all keys, sorted.
+    [[nodiscard]] std::string keys() const {
+        const char* script =
+            "local keys = redis.call('keys', '*') table.sort(keys) return table.concat(keys, ' "
+            "'):gsub('lock:', '')";
+        return server_.command({"EVAL", script, "0"}).text();
+    }
+    [[nodiscard]] Result break_at_once(Arguments arguments) const {
+        arguments.insert(arguments.begin(), {"break", "--yes", "--notice=0"});
+        return kunci_on(server_, arguments);
+    }
+
+    const std::string all_keys_ = "job:1 job:2 job:3 job:daily@last-run job:foreign mail";
+    const RedisServer server_;
+    Locks locks_ = client(server_);
+};
+
+TEST_F(BreakMany, frees_the_locks_of_a_dead_host) {
+    const Result result = kunci_on(server_, {"break", "--label-prefix", "web-3:", "--yes"});
+    EXPECT_EQ(result.exit_code, 0) << result.err;
+    expect_cells(result.out, "job:2", {{"HOLDER", "web-3:job:2"}, {"STATE", "held"}});
+    EXPECT_PRED2(contains, result.out, "\nbroke 3 of 3 locks at 127.0.0.1:");
+    EXPECT_PRED2(contains, result.err, "--notice lease");
+    EXPECT_EQ(keys(), "job:3 job:daily@last-run job:foreign");
+}
+
+TEST_F(BreakMany, spares_foreign_keys_and_records) {
+    EXPECT_PRED2(contains, break_at_once({"--prefix", "job:"}).out,
+                 "spared 1 key of other libraries or of --once-per: job:foreign\n");
+    EXPECT_EQ(keys(), "job:daily@last-run job:foreign mail");
+    EXPECT_EQ(break_at_once({"--all"}).exit_code, 0);
+    EXPECT_EQ(break_at_once({"job:foreign", "job:daily@last-run"}).exit_code, 1);
+    EXPECT_EQ(keys(), "job:daily@last-run job:foreign");
+    const Result none = kunci_on(server_, {"break", "--all"});
+    EXPECT_EQ(none.exit_code, 0) << "there is nothing to ask";
+    EXPECT_PRED2(contains, none.out, "broke 0 of 0 locks");
+}
+
+TEST_F(BreakMany, gives_each_key_its_result_in_json) {
+    const auto results_of = [](const Result& result) {
+        std::map<std::string, std::string> results;
+        const nlohmann::json document = result.document();
+        for (const auto& each : document["locks"]) results[each["key"]] = each["result"];
+        return results;
+    };
+    using Results = std::map<std::string, std::string>;
+    const Result dry =
+        kunci_on(server_, {"break", "job:1", "job:3", "--label", "web-30:1", "--dry-run", "--json"});
+    EXPECT_EQ(results_of(dry), (Results{{"job:1", "other_holder"}, {"job:3", "selected"}}));
+    EXPECT_EQ(keys(), all_keys_);
+    const Result result = break_at_once({"lock:job:1", "mail", "gone", "job:foreign", "--json"});
+    EXPECT_EQ(
+        results_of(result),
+        (Results{{"job:1", "broken"}, {"mail", "broken"}, {"gone", "was_free"}, {"job:foreign", "spared"}}));
+    EXPECT_EQ(result.exit_code, 1);
+}
+
+TEST_F(BreakMany, changes_nothing_in_a_dry_run_or_without_consent) {
+    const Result dry = kunci_on(server_, {"break", "--all", "--dry-run"});
+    EXPECT_EQ(dry.exit_code, 0);
+    EXPECT_PRED2(contains, dry.out, "would break 4 locks");
+    for (const char* key : {"mail", "job:daily@last-run"})
+        EXPECT_EQ(kunci_on(server_, {"break", key, "--yes", "--dry-run", "--json"}).document()["broken"],
+                  false);
+    EXPECT_EQ(kunci_on(server_, {"break", "--all"}).exit_code, 64);
+    const PseudoTerminal terminal;
+    terminal.type("n\n");
+    EXPECT_EQ(Program({"break", "--all", "--operation-timeout=10s"},
+                      {.url = server_.url(), .input = terminal.path()})
+                  .exit_code(),
+              1);
+    EXPECT_EQ(keys(), all_keys_);
+}
+
+TEST_F(BreakMany, spares_a_holder_that_has_come_during_the_question) {
+    const PseudoTerminal terminal;
+    Program breaker{{"break", "--prefix=job:", "--notice=0", "--operation-timeout=10s"},
+                    {.url = server_.url(), .input = terminal.path()}};
+    ASSERT_TRUE(poll_until([&] { return contains(breaker.err(), "Break 3 locks at 127.0.0.1:"); }, 60s));
+    server_.command({"DEL", "lock:job:2"});
+    for (const char* key : {"job:2", "job:4"}) static_cast<void>(locks_.acquire(key, {.ttl = 1h}));
+    terminal.type("y\n");
+    EXPECT_EQ(breaker.exit_code(), 1);
+    EXPECT_PRED2(contains, breaker.out(),
+                 "job:2: not broken: it has changed hands in the meantime\nbroke 2 of 3");
+    EXPECT_EQ(keys(), "job:2 job:4 job:daily@last-run job:foreign mail");
+}
+
+TEST_F(BreakMany, refuses_what_an_unset_variable_leaves) {
+    for (const Arguments& each :
+         {Arguments{}, Arguments{"--prefix="}, Arguments{"--prefix", ""}, Arguments{"--prefix"},
+          Arguments{"--prefix", "--all"}, Arguments{"--label=", "--prefix=job:"},
+          Arguments{"--label-prefix", ""}, Arguments{"--all="}, Arguments{"--all", "--key-prefix="},
+          Arguments{"--all", "mail"}, Arguments{"mail", ""}, Arguments{"mail", "--prefix=job:"}})
+        EXPECT_EQ(break_at_once(each).exit_code, 64) << ::testing::PrintToString(each);
+    EXPECT_EQ(kunci_on(server_, {"status", "--prefix="}).exit_code, 64);
+    EXPECT_EQ(keys(), all_keys_);
+}
+
+TEST_F(BreakMany, shows_its_progress_and_leaves_nothing_stuck_if_it_is_interrupted) {
+    PseudoTerminal terminal;
+    Program breaker = terminal.run(
+        server_.url(), {"break", "--all", "--yes", "--notice", "lease", "--operation-timeout=10s"});
+    ASSERT_TRUE(poll_until([&] { return contains(terminal.shown(), "the notice ends in "); }, 60s));
+    ::kill(breaker.pid(), SIGKILL);
+    for (const char* key : {"lock:job:1", "lock:mail"}) {
+        EXPECT_EQ(server_.cli({"GET", key}), "released");
+        EXPECT_NEAR(static_cast<double>(server_.command({"TTL", key}).integer()), 3500, 101);
+    }
+}
+
+TEST_F(BreakMany, warns_before_it_takes_a_semaphore_from_all_its_holders) {
+    const LockToken dead = locks_.acquire("pool", {.ttl = 1h, .limit = 3, .label = "dead"});
+    const LockToken alive = locks_.acquire("pool", {.ttl = 1h, .limit = 3, .label = "alive"});
+    const PseudoTerminal terminal;
+    terminal.type("n\n");
+    EXPECT_PRED2(contains,
+                 result_of(Program{{"break", "pool", "--operation-timeout=10s"},
+                                   {.url = server_.url(), .input = terminal.path()}})
+                     .err,
+                 "All 2 holders lose it, also those that still work; with --label");
+    expect_cells(break_at_once({"pool", "--label", "dead"}).out, "pool", {{"PERMITS TO BREAK", "1 of 2"}});
+    EXPECT_FALSE(locks_.refresh(dead, 1h));
+    EXPECT_TRUE(locks_.refresh(alive, 1h));
+}
+
+TEST_F(BreakMany, is_pointed_to_by_what_people_type_first) {
+    for (const char* subcommand : {"status", "break"})
+        EXPECT_PRED2(contains, kunci_on(server_, {subcommand, "job*"}).err,
+                     std::string{"use kunci "} + subcommand + " --prefix");
+    EXPECT_PRED2(contains, kunci_on(server_, {"unlock", "mail"}).err, "did you mean break?");
+    EXPECT_PRED2(contains, kunci_on(server_, {"release", "mail"}).err, "use kunci break");
+    EXPECT_EQ(kunci_on(server_, {"status", "--prefix", "ma", "--json"}).document()["locks"].size(), 1U);
+    EXPECT_EQ(keys(), all_keys_);
+}
+
+}  // namespace kunci::test::break_many
