@@ -3,11 +3,11 @@
 // Recognises URLs, and writes them for advice and for connections to single servers.
 
 #include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/adapters/hiredis/url_text.hpp>
 #include <kunci/connection/host_and_port.hpp>
 
 #include <algorithm>
 #include <array>
-#include <cctype>
 #include <cstddef>
 #include <stdexcept>
 #include <string>
@@ -24,17 +24,7 @@ namespace kunci::command {
            std::ranges::any_of(schemes, [&](std::string_view each) { return text.find(each) < end; });
 }
 
-/// Escapes every byte that has a meaning in a URL or in a shell.
-[[nodiscard]] inline std::string percent_encoded(std::string_view bytes) {
-    constexpr std::string_view digits = "0123456789ABCDEF";
-    std::string text;
-    for (const char c : bytes) {
-        const auto byte = static_cast<unsigned char>(c);
-        const bool is_plain = std::isalnum(byte) != 0 || c == '-' || c == '_' || c == '.';
-        text += is_plain ? std::string{c} : std::string{'%', digits[byte / 16U], digits[byte % 16U]};
-    }
-    return text;
-}
+using detail::percent_encoded;
 
 /// Returns "host:port,host:port".
 [[nodiscard]] inline std::string comma_separated(const std::vector<HostAndPort>& hosts) {

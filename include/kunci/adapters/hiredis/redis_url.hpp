@@ -12,7 +12,6 @@
 
 #include <algorithm>
 #include <cctype>
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -145,7 +144,7 @@ class RedisUrlParser {
     void parse_sentinel() {
         parse_hosts(sentinel_port);
         if (rest_.starts_with('/')) rest_.remove_prefix(1);
-        url_.master_name = decode(take_until("/?#"), "master name");
+        url_.master_name = percent_decoded(take_until("/?#"), "master name");
         if (url_.master_name.empty())
             refuse_url("has no master name; expected " + std::string{sentinel_form});
         if (algo::any_of(url_.master_name, is_blank))
@@ -204,7 +203,7 @@ class RedisUrlParser {
         }
         if (rest_.find_first_of("\r\n") != std::string_view::npos)
             refuse_url("has several lines; give one URL here");
-        url_.socket_path = decode(take_until("?#"), "path");
+        url_.socket_path = percent_decoded(take_until("?#"), "path");
         parse_query();
     }
 
@@ -242,9 +241,9 @@ class RedisUrlParser {
         if (at == std::string_view::npos) return authority;
         const std::string_view credentials = authority.substr(0, at);
         const std::size_t colon = credentials.find(':');
-        url_.user = decode(credentials.substr(0, colon), "user");
+        url_.user = percent_decoded(credentials.substr(0, colon), "user");
         if (colon != std::string_view::npos)
-            url_.password = decode(credentials.substr(colon + 1), "password");
+            url_.password = percent_decoded(credentials.substr(colon + 1), "password");
         return authority.substr(at + 1);
     }
 
@@ -266,7 +265,7 @@ class RedisUrlParser {
     }
 
     void parse_ipv6(std::string_view text) {
-        url_.host = decode(text, "host");
+        url_.host = percent_decoded(text, "host");
         if (url_.host.empty()) missing_host();
         in6_addr ignored{};
         const std::string without_zone = url_.host.substr(0, url_.host.find('%'));
@@ -316,28 +315,6 @@ class RedisUrlParser {
             refuse_url("has a query that is not of the form ?name=value");
         }
         return {parameter.substr(0, equals), parameter.substr(equals + 1)};
-    }
-
-    static std::string decode(std::string_view text, const std::string& part) {
-        std::string bytes;
-        bytes.reserve(text.size());
-        for (std::size_t i = 0; i < text.size(); ++i) {
-            if (text[i] != '%') {
-                bytes += text[i];
-                continue;
-            }
-            unsigned value = 0;
-            const char* digits = text.data() + i + 1;
-            const bool complete = text.size() - i > 2;
-            if (!complete || std::from_chars(digits, digits + 2, value, 16).ptr != digits + 2) {
-                refuse_url("has a bad percent escape in its " + part +
-                           "; expected '%' and two hexadecimal digits");
-            }
-            if (value == 0) refuse_url("contains a NUL byte (%00) in its " + part);
-            bytes += static_cast<char>(value);
-            i += 2;
-        }
-        return bytes;
     }
 
     std::string_view rest_;

@@ -2,6 +2,9 @@
 
 #include <kunci/detail/saved_text.hpp>
 
+#include <cctype>
+#include <charconv>
+#include <cstddef>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -21,6 +24,42 @@ namespace kunci::detail {
     std::string text = uncommented(saved);
     if (start_of_comment(text) != std::string::npos)
         refuse_url("has an '@' behind ' #'; give a comment its own line, or write %20%23 in a password");
+    return text;
+}
+
+/// `part` is for messages: "password".
+[[nodiscard]] inline std::string percent_decoded(std::string_view text, const std::string& part) {
+    std::string bytes;
+    bytes.reserve(text.size());
+    for (std::size_t i = 0; i < text.size(); ++i) {
+        if (text[i] != '%') {
+            bytes += text[i];
+            continue;
+        }
+        unsigned value = 0;
+        const char* digits = text.data() + i + 1;
+        const bool complete = text.size() - i > 2;
+        if (!complete || std::from_chars(digits, digits + 2, value, 16).ptr != digits + 2) {
+            refuse_url("has a bad percent escape in its " + part +
+                       "; expected '%' and two hexadecimal digits");
+        }
+        if (value == 0) refuse_url("contains a NUL byte (%00) in its " + part);
+        bytes += static_cast<char>(value);
+        i += 2;
+    }
+    return bytes;
+}
+
+/// Escapes every byte that has a meaning in a URL or in a shell, except those in `kept`.
+[[nodiscard]] inline std::string percent_encoded(std::string_view bytes, std::string_view kept = {}) {
+    constexpr std::string_view digits = "0123456789ABCDEF";
+    std::string text;
+    for (const char c : bytes) {
+        const auto byte = static_cast<unsigned char>(c);
+        const bool is_plain = std::isalnum(byte) != 0 || c == '-' || c == '_' || c == '.' ||
+                              kept.find(c) != std::string_view::npos;
+        text += is_plain ? std::string{c} : std::string{'%', digits[byte / 16U], digits[byte % 16U]};
+    }
     return text;
 }
 
