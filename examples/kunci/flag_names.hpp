@@ -46,6 +46,8 @@ inline void replace_phrase(std::string& text, std::string_view phrase, std::stri
         Translation{"tls_ca_file", "--tls-ca-file"}, Translation{"tls_cert_file", "--tls-cert-file"},
         Translation{"tls_key_file", "--tls-key-file"}, Translation{"tls_server_name", "--tls-server-name"},
         Translation{"a tls_ option", "a --tls option"},
+        Translation{"set the option sentinel_password", "set KUNCI_SENTINEL_PASSWORD"},
+        Translation{"set the option sentinel_user", "set KUNCI_SENTINEL_USER"},
         // The command has no flags for these two.
         Translation{"set the option tls_ca_directory",
                     "give the certificates as one file, with --tls-ca-file"},

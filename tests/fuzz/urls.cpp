@@ -131,6 +131,9 @@ void check_secrecy(std::string_view text, std::string_view password) {
     // Nor that a line which looks like a comment is a part of it.
     const bool may_have_comment = contains(text.substr(0, scheme), "#") || contains(password, "#");
     if (may_have_comment && password.find_first_of("\r\n") != std::string_view::npos) return;
+    // Nor where it ends in a command line, a .env file or a list of sentinels, if it has their separators.
+    if (has_blank(password) && text.substr(0, scheme).find_first_of(" =") != std::string_view::npos) return;
+    if (contains(password, "sentinel://")) return;
     std::string other{password};
     for (char& c : other) {
         if (c >= 'g' && c <= 'z') c = c == 'z' ? 'g' : static_cast<char>(c + 1);  // no hexadecimal digits

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/adapters/hiredis/url_builder.hpp>
+#include <kunci/adapters/hiredis/url_forms.hpp>
 #include <kunci/adapters/hiredis/url_parameters.hpp>
 #include <kunci/adapters/hiredis/url_text.hpp>
 #include <kunci/connection/host_and_port.hpp>
@@ -63,13 +65,13 @@ struct RedisUrl {
 namespace detail {
 
 /// Parses a URL. Error messages never quote a part of the URL that might contain a password. A misplaced '/'
-/// or '@' can move a password into any part.
+/// or '@' can move a password into any part. The functions are cold, to save compile time.
 class RedisUrlParser {
   public:
     /// `url` has no comments.
     explicit RedisUrlParser(std::string_view url) : rest_{unquoted(url)} {}
 
-    RedisUrl parse() {
+    [[gnu::cold]] RedisUrl parse() {
         if (rest_.empty()) refuse_url("is empty; expected redis://host[:port][/db]");
         // A second URL would be taken for a password or a path.
         if (rest_.find("://") != rest_.rfind("://"))
@@ -109,7 +111,7 @@ class RedisUrlParser {
                whole_number<std::uint16_t>(authority.substr(colon + 1));
     }
 
-    std::string take_scheme() {
+    [[gnu::cold]] std::string take_scheme() {
         if (is_bare_address()) return "redis";
         if (rest_.starts_with('"') || rest_.starts_with('\''))
             refuse_url("begins with a quote that does not enclose it");
@@ -128,7 +130,7 @@ class RedisUrlParser {
         return scheme;
     }
 
-    void parse_tcp() {
+    [[gnu::cold]] void parse_tcp() {
         std::string_view authority = take_until("/?#");
         reject_stray_at_sign();
         authority = take_credentials(authority);
@@ -141,7 +143,7 @@ class RedisUrlParser {
         parse_end();
     }
 
-    void parse_sentinel() {
+    [[gnu::cold]] void parse_sentinel() {
         parse_hosts(sentinel_port);
         if (rest_.starts_with('/')) rest_.remove_prefix(1);
         url_.master_name = percent_decoded(take_until("/?#"), "master name");
@@ -152,7 +154,7 @@ class RedisUrlParser {
         parse_end();
     }
 
-    void parse_cluster() {
+    [[gnu::cold]] void parse_cluster() {
         url_.cluster = true;
         parse_hosts(url_.port);
         parse_end();
@@ -163,7 +165,7 @@ class RedisUrlParser {
         return std::string{url_.cluster ? cluster_form : sentinel_form};
     }
 
-    void parse_hosts(std::uint16_t default_port) {
+    [[gnu::cold]] void parse_hosts(std::uint16_t default_port) {
         const std::string_view authority = take_until("/?#");
         reject_stray_at_sign();
         const std::string_view list = take_credentials(authority);
@@ -185,7 +187,7 @@ class RedisUrlParser {
     }
 
     /// Parses the database, and rejects anything after it.
-    void parse_end() {
+    [[gnu::cold]] void parse_end() {
         if (rest_.starts_with('/')) {
             rest_.remove_prefix(1);
             const std::string_view database = take_until("?#");
@@ -194,7 +196,7 @@ class RedisUrlParser {
         parse_query();
     }
 
-    void parse_unix() {
+    [[gnu::cold]] void parse_unix() {
         const std::string_view authority = take_until("/");
         if (!take_credentials(authority).empty() || rest_.empty()) {
             refuse_url(
@@ -207,7 +209,7 @@ class RedisUrlParser {
         parse_query();
     }
 
-    void parse_query() {
+    [[gnu::cold]] void parse_query() {
         if (rest_.find('#') != std::string_view::npos)
             refuse_url("has a fragment ('#'), which means nothing here");
         if (algo::any_of(rest_, is_blank)) refuse_url("has a space or a line end in its query");
@@ -236,7 +238,7 @@ class RedisUrlParser {
     }
 
     /// Sets the user and the password, and returns the text after the '@'.
-    std::string_view take_credentials(std::string_view authority) {
+    [[gnu::cold]] std::string_view take_credentials(std::string_view authority) {
         const std::size_t at = authority.rfind('@');
         if (at == std::string_view::npos) return authority;
         const std::string_view credentials = authority.substr(0, at);
@@ -247,7 +249,7 @@ class RedisUrlParser {
         return authority.substr(at + 1);
     }
 
-    void parse_host_and_port(std::string_view authority) {
+    [[gnu::cold]] void parse_host_and_port(std::string_view authority) {
         if (algo::any_of(authority, is_blank)) refuse_url("has a space or a line end in its host or port");
         const bool bracketed = authority.starts_with('[');
         const std::size_t closing = authority.find(']');
@@ -264,7 +266,7 @@ class RedisUrlParser {
         if (!port.empty()) parse_port(port);
     }
 
-    void parse_ipv6(std::string_view text) {
+    [[gnu::cold]] void parse_ipv6(std::string_view text) {
         url_.host = percent_decoded(text, "host");
         if (url_.host.empty()) missing_host();
         in6_addr ignored{};
@@ -274,7 +276,7 @@ class RedisUrlParser {
         }
     }
 
-    void parse_host_name(std::string_view name) {
+    [[gnu::cold]] void parse_host_name(std::string_view name) {
         if (name.empty()) missing_host();
         for (const char c : name) {
             if (c == '%' || c == '[' || c == '"' || c == '\'')
@@ -285,7 +287,7 @@ class RedisUrlParser {
 
     [[noreturn]] static void missing_host() { refuse_url("has no host; expected redis://host[:port][/db]"); }
 
-    void parse_port(std::string_view with_colon) {
+    [[gnu::cold]] void parse_port(std::string_view with_colon) {
         const std::string_view digits = with_colon.substr(1);
         const bool colon = with_colon.front() == ':';
         if (colon && digits.find(':') != std::string_view::npos) {
@@ -296,7 +298,7 @@ class RedisUrlParser {
         url_.port = *port;
     }
 
-    void parse_database(std::string_view digits, const std::string& place) {
+    [[gnu::cold]] void parse_database(std::string_view digits, const std::string& place) {
         const std::optional<int> database =
             digits.starts_with('-') ? std::nullopt : whole_number<int>(digits);
         if (!database) refuse_url("has a bad db " + place + "; expected a number, 0 or greater");
@@ -322,6 +324,21 @@ class RedisUrlParser {
     bool has_database_ = false;
 };
 
+/// Parses a URL or another client's connection string. `text` is a result of `without_variable_name`.
+[[nodiscard, gnu::cold]] inline RedisUrl parse_connection_string(std::string_view text) {
+    // The parser comes first, so that no other client's form can change the meaning of a URL.
+    try {
+        return RedisUrlParser{text}.parse();
+    } catch (const std::invalid_argument&) {
+        UrlBuilder builder;
+        if (!read_foreign_form(unquoted(text), builder)) throw;
+        // A part that the parser refuses may be a piece of the password, so no advice may show it.
+        RedisUrl url = RedisUrlParser{builder.url()}.parse();
+        if (builder.doubts.empty()) return url;
+        refuse_url(builder.doubts + "; the URL to write is " + builder.url_without_password());
+    }
+}
+
 }  // namespace detail
 
 /// Parses a Redis URL. These forms are accepted:
@@ -340,7 +357,12 @@ class RedisUrlParser {
 ///
 /// White space, quotes and a byte order mark around the URL are ignored, and so is a `# comment` behind it. A comment
 /// with an '@' needs a line of its own. Each form takes `?db=n`. A query parameter of another client is ignored if it
-/// means nothing for a lock, such as `protocol`. Any other is refused with the name of kunci's option.
+/// means nothing for a lock, such as `protocol`. If kunci has an option for it, it is refused with that option's name.
+///
+/// The connection strings of other clients are accepted if they are unambiguous: Azure's
+/// `host:6380,password=...,ssl=True`, a `redis-cli` command line, a URL with the password, TLS or the db in its query,
+/// schemes such as `tls://` and `redis-sentinel://`, and a single line `NAME="URL"`. For any other string, the message
+/// has the URL to write, or its pattern.
 ///
 /// The hosts of a Sentinel URL are the sentinels: at most 16, with the default port 26379. User and password
 /// are for the master. See `HiredisOptions::sentinel_password`.
@@ -351,7 +373,7 @@ class RedisUrlParser {
 /// Throws `std::invalid_argument` for an invalid URL. The message says which part is wrong and what was
 /// expected. It never contains the password.
 [[nodiscard]] inline RedisUrl parse_redis_url(std::string_view url) {
-    return detail::RedisUrlParser{detail::url_text_in(url)}.parse();
+    return detail::parse_connection_string(detail::without_variable_name(detail::url_text_in(url)));
 }
 
 }  // namespace kunci

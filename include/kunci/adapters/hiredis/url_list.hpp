@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/adapters/hiredis/url_forms.hpp>
 #include <kunci/adapters/hiredis/url_text.hpp>
 #include <kunci/detail/algo.hpp>
 #include <kunci/detail/saved_text.hpp>
@@ -18,7 +19,7 @@ namespace detail {
 
 /// Returns the size of the first word of `text`. A comma ends it only before a blank or another URL, because
 /// passwords and lists of hosts have commas too.
-[[nodiscard]] inline std::size_t size_of_first_url(std::string_view text) {
+[[nodiscard, gnu::cold]] inline std::size_t size_of_first_url(std::string_view text) {
     const auto size = static_cast<std::size_t>(algo::find_if(text, is_blank) - text.begin());
     const std::string_view word = text.substr(0, size);
     const std::size_t first = word.find("://");
@@ -29,7 +30,7 @@ namespace detail {
     return word.ends_with(',') ? size - 1 : size;
 }
 
-[[nodiscard]] inline std::vector<std::string> words_of_url_list(std::string_view text) {
+[[nodiscard, gnu::cold]] inline std::vector<std::string> words_of_url_list(std::string_view text) {
     std::vector<std::string> words;
     for (text = unquoted(text); !text.empty();) {
         const std::string_view word = text.substr(0, size_of_first_url(text));
@@ -49,22 +50,46 @@ inline void reject_pieces(const std::vector<std::string>& words) {
     if (words.size() > 1 && !algo::all_of(words, has_scheme))
         refuse_url(
             "has a space before or behind a word without a scheme; remove it, or begin each URL of a list "
-            "with redis://");
+            "with its scheme");
+}
+
+/// Returns the URLs or connection strings in `text`, unchecked.
+[[nodiscard, gnu::cold]] inline std::vector<std::string> entries_of_url_list(std::string_view text) {
+    std::vector<std::string> words = words_of_url_list(text);
+    if (words.size() < 2) return words;
+    // These forms have blanks or several schemes of their own.
+    const std::string_view whole = unquoted(text);
+    if (is_cli_line(whole) || whole.starts_with("sentinel://") || value_of_variable(whole))
+        return {std::string{whole}};
+    std::vector<std::string> lines;
+    for (std::string_view rest = whole; !rest.empty();) {
+        if (const std::string_view line = unquoted(take_field(rest, "\r\n")); !line.empty())
+            lines.emplace_back(line);
+    }
+    // In a list, only the port tells the next server from the rest of a string whose line was wrapped.
+    const auto is_dotnet = [&lines](std::string_view line) {
+        const bool has_port = has_text(line.substr(0, line.find(',')), ":");
+        return is_dotnet_string(line) && (has_port || lines.size() == 1);
+    };
+    if (algo::all_of(lines, is_dotnet)) return lines;
+    reject_pieces(words);
+    return words;
 }
 
 }  // namespace detail
 
 /// Returns the URLs in the text of a variable or a file. Blanks, line ends or commas separate them. Quotes, a byte
 /// order mark, and comments that begin with '#' are left out. The result is empty if there is nothing else. If there
-/// are several URLs, each needs its scheme.
+/// are several URLs, each needs its scheme. A connection string in Azure's form needs a port and a line of its own,
+/// and a `redis-cli` command line must be alone. Of a single line `NAME="..."`, the value counts.
 ///
 /// Throws `std::invalid_argument` if `parse_redis_url()` does. The message says which URL it is about.
 [[nodiscard]] inline std::vector<std::string> split_redis_urls(std::string_view text) {
-    std::vector<std::string> urls = detail::words_of_url_list(detail::url_text_in(text));
-    detail::reject_pieces(urls);
+    std::vector<std::string> urls =
+        detail::entries_of_url_list(detail::without_variable_name(detail::url_text_in(text)));
     for (std::size_t i = 0; i < urls.size(); ++i) {
         try {
-            static_cast<void>(parse_redis_url(urls[i]));
+            static_cast<void>(detail::parse_connection_string(detail::url_text_in(urls[i])));
         } catch (const std::invalid_argument& error) {
             if (urls.size() == 1) throw;
             throw std::invalid_argument(error.what() + (" (URL " + std::to_string(i + 1) + " of " +

@@ -9,16 +9,17 @@
 #include <string>
 #include <string_view>
 
-// What the parsers of one URL and of a list have in common.
+// What the readers of one URL, of a list and of other clients' connection strings have in common. It runs
+// once for a connection, so the attributes save compile time at no cost.
 
 namespace kunci::detail {
 
-[[noreturn]] inline void refuse_url(const std::string& why) {
+[[noreturn, gnu::cold]] inline void refuse_url(const std::string& why) {
     throw std::invalid_argument("kunci: the Redis URL " + why);
 }
 
 /// Returns `saved` without its comments. Throws `std::invalid_argument` if it cannot be read as text with URLs.
-[[nodiscard]] inline std::string url_text_in(std::string_view saved) {
+[[nodiscard, gnu::cold]] inline std::string url_text_in(std::string_view saved) {
     if (saved.find('\0') != std::string_view::npos)
         refuse_url("contains a NUL byte; save it as UTF-8, not UTF-16");
     std::string text = uncommented(saved);
@@ -27,8 +28,32 @@ namespace kunci::detail {
     return text;
 }
 
+[[nodiscard, gnu::noinline]] inline bool has_text(std::string_view text, std::string_view part) {
+    return text.find(part) != std::string_view::npos;
+}
+
+[[nodiscard, gnu::noinline]] inline bool has_any_of(std::string_view text, std::string_view characters) {
+    return text.find_first_of(characters) != std::string_view::npos;
+}
+
+/// Removes the text up to the first of `ends` from `rest`, and that character too. Returns the text.
+[[gnu::noinline]] inline std::string_view take_field(std::string_view& rest, std::string_view ends) {
+    const std::string_view field = rest.substr(0, rest.find_first_of(ends));
+    rest.remove_prefix(field.size() < rest.size() ? field.size() + 1 : field.size());
+    return field;
+}
+
+/// True if `word` is among `words`, which are in lower case and each between two spaces. Case and '_' do not count.
+[[nodiscard, gnu::cold]] inline bool is_among(std::string_view word, std::string_view words) {
+    std::string plain;
+    for (const char c : word) {
+        if (c != '_') plain += static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    }
+    return !has_text(plain, " ") && has_text(words, ' ' + plain + ' ');
+}
+
 /// `part` is for messages: "password".
-[[nodiscard]] inline std::string percent_decoded(std::string_view text, const std::string& part) {
+[[nodiscard, gnu::cold]] inline std::string percent_decoded(std::string_view text, const std::string& part) {
     std::string bytes;
     bytes.reserve(text.size());
     for (std::size_t i = 0; i < text.size(); ++i) {
@@ -51,7 +76,8 @@ namespace kunci::detail {
 }
 
 /// Escapes every byte that has a meaning in a URL or in a shell, except those in `kept`.
-[[nodiscard]] inline std::string percent_encoded(std::string_view bytes, std::string_view kept = {}) {
+[[nodiscard, gnu::cold]] inline std::string percent_encoded(std::string_view bytes,
+                                                            std::string_view kept = {}) {
     constexpr std::string_view digits = "0123456789ABCDEF";
     std::string text;
     for (const char c : bytes) {
