@@ -334,7 +334,9 @@ TEST(HiredisConnection, says_why_a_password_that_looks_right_is_refused) {
         EXPECT_FALSE(contains(message, "tops3cret")) << message;
         return message;
     };
-    EXPECT_TRUE(contains(refusal("tops3cret"), "write redis://:PASSWORD@host"));
+    EXPECT_TRUE(contains(refusal("tops3cret"), "write ...://:PASSWORD@..."));
+    EXPECT_TRUE(contains(refusal("h:tops3cret"), "without the user: ...://:PASSWORD@..."));
+    EXPECT_FALSE(contains(refusal("default:wrong"), "without the user"));
     EXPECT_TRUE(contains(refusal(":tops3cret\n"), "ends with a space or a line end"));
 }
 

@@ -95,6 +95,34 @@ class Tls : public ::testing::Test {
     Certificate stranger_{{.subject = "Some stranger", .names = ""}};
 };
 
+TEST_F(Tls, is_used_with_the_connection_strings_of_other_clients) {
+    const RedisServer server{showing("server", {"--requirepass", "a+b/c="})};
+    const std::string port = std::to_string(port_);
+    RawClient raw = server.control();
+    raw.command({"AUTH", "a+b/c="});
+    raw.command({"SELECT", "2"});
+    for (const std::string& string : {
+             "127.0.0.1:" + port + ",password=a+b/c=,ssl=True,abortConnect=False,defaultDatabase=2",
+             "redis://127.0.0.1:" + port + "/2?password=a+b/c=&ssl=True",
+             "redis-cli --tls -p " + port + " -a a+b/c= -n 2",
+             "export REDIS_URL=\"tls://:a+b%2Fc=@127.0.0.1:" + port + "?database=2\"\n",
+         }) {
+        HiredisConnection connection{string, trusting("authority")};
+        EXPECT_EQ(text(run(connection, {"SET", "k", "v"})), "OK") << string;
+        EXPECT_EQ(raw.command({"DEL", "k"}), Reply::integer(1)) << string;
+    }
+}
+
+TEST_F(Tls, is_not_dropped_by_the_advice_on_a_placeholder_user) {
+    const RedisServer server{showing("server", {"--requirepass", "tops3cret"})};
+    HiredisConnection refused{url("h:tops3cret@") + "/2", trusting("authority")};
+    const std::string message = text(run(refused, {"PING"}));
+    EXPECT_TRUE(contains(message, "without the user: ...://:PASSWORD@...")) << message;
+    EXPECT_FALSE(contains(message, "redis://") || contains(message, "tops3cret")) << message;
+    HiredisConnection advised{url(":tops3cret@") + "/2", trusting("authority")};
+    EXPECT_EQ(text(run(advised, {"PING"})), "PONG");
+}
+
 TEST_F(Tls, carries_any_bytes_both_ways_for_a_user_with_a_password) {
     const RedisServer server{showing("server", {"--user", "worker", "on", ">pw", "~*", "+@all"})};
     HiredisConnection connection{url("worker:pw@") + "/2", trusting("authority")};

@@ -86,7 +86,7 @@ class Login {
     /// It rejects a server that is younger than `min_uptime`, or refuses the WAIT of `acknowledged_by`. A server
     /// that sentinels have named must be a master. Throws `std::invalid_argument` if `min_uptime` is negative.
     explicit Login(const RedisUrl& url, const HiredisOptions& options = {})
-        : password_{url.password}, has_user_{!url.user.empty()}, min_uptime_{checked_min_uptime(options)} {
+        : password_{url.password}, user_{url.user}, min_uptime_{checked_min_uptime(options)} {
         if (url.has_credentials()) {
             Command auth{"AUTH"};
             if (!url.user.empty()) auth.add(url.user);
@@ -195,16 +195,21 @@ class Login {
         steps_.push_back(step);
     }
 
-    /// Returns advice for an error whose text does not explain the fix, and an empty string otherwise.
+    /// Returns advice for an error whose text does not explain the fix, and an empty string otherwise. It leaves
+    /// out scheme, host and db, which must stay as they are: this server may be only one of those behind the URL.
     [[nodiscard]] const char* advice(std::string_view step, std::string_view text) const {
         if (step != "AUTH") return "";
-        if (has_user_ && text.starts_with("ERR wrong number of arguments"))
-            return " (Redis before 6.0 has no users: leave out the user, as in redis://:password@host)";
+        if (!user_.empty() && text.starts_with("ERR wrong number of arguments"))
+            return " (Redis before 6.0 has no users: leave out the user, as in ...://:PASSWORD@...)";
         if (server_error_word(text) != "WRONGPASS") return "";
         if (password_.empty())
-            return " (the URL has a user and no password; for a password, write redis://:PASSWORD@host)";
-        return trimmed(password_) != password_ ? " (the password begins or ends with a space or a line end)"
-                                               : "";
+            return " (the URL has a user and no password; for a password, write ...://:PASSWORD@...)";
+        if (trimmed(password_) != password_)
+            return " (the password begins or ends with a space or a line end)";
+        if (user_.empty() || user_ == "default") return "";
+        return " (if the user is only a placeholder, as from Heroku or Dokku, write the URL without the "
+               "user: "
+               "...://:PASSWORD@...)";
     }
 
     /// Removes the password from an error text. Servers and proxies that do not know AUTH quote its
@@ -219,7 +224,7 @@ class Login {
     }
 
     std::string password_;
-    bool has_user_;
+    std::string user_;
     std::chrono::seconds min_uptime_;
     std::string bytes_;
     std::vector<std::string_view> steps_;  // views of string literals
