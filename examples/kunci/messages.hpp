@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cctype>
 #include <cstddef>
 #include <initializer_list>
 #include <span>
@@ -16,16 +17,41 @@
 
 namespace kunci::command {
 
-/// Overwrites the password in one argument that contains a URL.
-inline void hide_password(std::span<char> text) {
-    const std::string_view url{text.data(), text.size()};
-    const std::size_t scheme = url.find("://");
-    const std::size_t at = url.rfind('@');
-    if (scheme == std::string_view::npos || at == std::string_view::npos) return;
-    const std::size_t colon = url.find(':', scheme + 3);
-    if (colon < at)
-        std::fill(text.begin() + static_cast<std::ptrdiff_t>(colon) + 1,
-                  text.begin() + static_cast<std::ptrdiff_t>(at), 'x');
+/// Returns the position of the first value that a connection string gives as a password by name, or the size of `text`.
+[[nodiscard]] inline std::size_t start_of_named_password(std::string_view text) {
+    std::string lower{text};
+    for (char& c : lower) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    std::size_t start = text.size();
+    const auto note = [&](std::string_view marker, std::size_t from) {
+        if (const std::size_t at = lower.find(marker, from); at != std::string::npos)
+            start = std::min(start, at + marker.size());
+    };
+    for (const std::string_view marker :
+         {"password=", "password =", "pass=", "pwd=", "auth=", "auth[", "token="})
+        note(marker, 0);
+    for (const std::string_view flag : {" -a ", " --pass "}) note(flag, lower.find("-cli "));
+    return start;
+}
+
+/// Overwrites the passwords in one argument that contains a URL or another connection string.
+inline void hide_password(std::span<char> argument) {
+    const std::string_view text{argument.data(), argument.size()};
+    // A password may have any separator in it, so all the rest is overwritten.
+    const std::span<char> named = argument.subspan(start_of_named_password(text));
+    const std::size_t at = text.rfind('@');
+    const std::size_t slashes = text.find("://");
+    // Symfony writes redis:password@?host[a].
+    const std::size_t scheme_end =
+        slashes == std::string_view::npos && text.find("@?") != std::string_view::npos ? text.find(':')
+                                                                                       : slashes;
+    if (at != std::string_view::npos && scheme_end < at) {
+        const std::size_t login = scheme_end + (scheme_end == slashes ? 3 : 1);
+        const std::size_t colon = text.find(':', login);
+        // Without a colon, several clients take the whole login for the password.
+        const std::size_t start = colon < at && colon < text.find('@', login) ? colon + 1 : login;
+        std::ranges::fill(argument.subspan(start, at - start), 'x');
+    }
+    std::ranges::fill(named, 'x');
 }
 
 /// Returns a message that quotes arguments, with their passwords overwritten.

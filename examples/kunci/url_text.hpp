@@ -3,8 +3,11 @@
 // Recognises URLs, and writes them for advice and for connections to single servers.
 
 #include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/adapters/hiredis/url_forms.hpp>
 #include <kunci/adapters/hiredis/url_text.hpp>
 #include <kunci/connection/host_and_port.hpp>
+
+#include "messages.hpp"
 
 #include <algorithm>
 #include <array>
@@ -16,9 +19,14 @@
 
 namespace kunci::command {
 
-/// True if `text` has the scheme of a Redis URL. The URL may be invalid, quoted, or behind a `NAME=`.
+/// True if `text` has the scheme of a Redis URL, or is another client's connection string. It may be invalid,
+/// quoted, or behind a `NAME=`.
 [[nodiscard]] inline bool has_redis_scheme(std::string_view text) {
-    constexpr std::array<std::string_view, 4> schemes{"redis", "valkey", "tcp", "unix"};
+    constexpr std::array<std::string_view, 7> schemes{"redis", "valkey", "tcp",     "unix",
+                                                      "tls",   "ssl",    "sentinel"};
+    // A password file is refused if this is true, and a password may look like a host with an option.
+    const bool is_dotnet = detail::is_dotnet_string(text) && start_of_named_password(text) < text.size();
+    if (is_dotnet || detail::is_cli_line(text) || detail::has_text(text, "?host[")) return true;
     const std::size_t end = text.find("://");
     return end != std::string_view::npos &&
            std::ranges::any_of(schemes, [&](std::string_view each) { return text.find(each) < end; });
