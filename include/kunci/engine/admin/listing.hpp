@@ -1,21 +1,16 @@
 #pragma once
 
 #include <kunci/adapters/admin/types.hpp>
-#include <kunci/adapters/hiredis/connection.hpp>
-#include <kunci/connection/command.hpp>
-#include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/connection/server_info.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/slot_owner.hpp>
 #include <kunci/engine/admin/cursor.hpp>
 #include <kunci/engine/admin/listed_names.hpp>
 #include <kunci/engine/admin/own_keys.hpp>
 #include <kunci/engine/admin/readings.hpp>
+#include <kunci/engine/admin/searched_master.hpp>
 #include <kunci/engine/admin/servers.hpp>
 #include <kunci/engine/admin/tenures.hpp>
-#include <kunci/engine/redis/cluster/layout.hpp>
-#include <kunci/engine/redis/cluster/slot_ranges.hpp>
 #include <kunci/error.hpp>
 #include <kunci/time.hpp>
 
@@ -24,7 +19,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
-#include <set>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -74,11 +68,6 @@ class Listing {
     static constexpr std::uint32_t most_repeats = 3;
     static constexpr const char* what_fails = "kunci: cannot list the locks";
 
-    /// Ends the search of one master. The list may go on without it.
-    struct MasterFailed : Error {
-        explicit MasterFailed(const Error& error) : Error{error} {}
-    };
-
     /// The keys of one SCAN that may belong on the page.
     struct Found {
         std::vector<std::string> locks = {};
@@ -90,49 +79,57 @@ class Listing {
     [[nodiscard]] bool is_done() const { return cursor_.server == servers_.size(); }
     [[nodiscard]] bool is_redlock() const { return servers_.size() > 1; }
     [[nodiscard]] std::size_t size() const { return page_.locks.size() + page_.jobs.size(); }
-    [[nodiscard]] HiredisConnection& server() const { return servers_[cursor_.server]; }
 
     /// Sends one SCAN, or moves on to the next server.
     void take_step() {
         if (!owners_) {
-            if (const auto fault = server().find_slot_owners(owners_.emplace(), servers_.deadline())) {
+            if (const auto fault =
+                    servers_[cursor_.server].find_slot_owners(owners_.emplace(), servers_.deadline())) {
                 note_failure(Error{fault->code, fault->message});
                 return go_to_next_server();
             }
         }
         const auto found = std::ranges::lower_bound(*owners_, cursor_.slot, {}, &SlotOwner::first_slot);
-        const SlotOwner owner = found != owners_->end() ? *found : owners_->back();
+        const SearchedMaster master{servers_, cursor_.server,
+                                    found != owners_->end() ? *found : owners_->back()};
         try {
             // Between two pages, a slot may move away, and later come back.
-            if (std::exchange(is_first_step_, false) && !confirm_layout(owner)) return;
-            if (found != owners_->end() && !search(owner)) return;
-            if (!confirm_layout(owner)) return;
+            if (std::exchange(is_first_step_, false) && !confirm_layout(master)) return;
+            if (found != owners_->end() && !search(master)) return;
+            if (!confirm_layout(master)) return;
         } catch (const MasterFailed& failure) {
             note_failure(failure);
         }
         cursor_.of_scan = "0";
-        cursor_.slot = static_cast<std::uint16_t>(owner.first_slot + 1);
-        if (owner.first_slot == owners_->back().first_slot) go_to_next_server();
+        cursor_.slot = static_cast<std::uint16_t>(master.owner().first_slot + 1);
+        if (master.owner().first_slot == owners_->back().first_slot) go_to_next_server();
     }
 
-    /// Goes on with the search of `owner`, and returns whether it is complete. Throws `MasterFailed`.
-    [[nodiscard]] bool search(const SlotOwner& owner) {
-        if (owner.is_unknown())
-            throw MasterFailed{
-                Error{Errc::cluster_down, "no address is known for the master of slots " +
-                                              cluster::range_text(owner.first_slot, owner.last_slot)}};
-        cursor_.slot = owner.first_slot;
-        if (cursor_.of_scan == "0") begin_search(owner);
-        if (!scan(owner)) return false;
-        if (cursor_.run == 0 || cursor_.run == run_of(owner)) return true;
-        repeat("redis at " + address_of(owner) + " keeps restarting", owner.first_slot);
+    /// Goes on with the search of `master`, and returns whether it is complete. Throws `MasterFailed`.
+    [[nodiscard]] bool search(const SearchedMaster& master) {
+        cursor_.slot = master.owner().first_slot;
+        if (cursor_.of_scan == "0") begin_search(master);
+        if (!scan(master)) return false;
+        if (cursor_.run == 0 || cursor_.run == master.run()) return true;
+        repeat("redis at " + master.address() + " keeps restarting", master.owner().first_slot);
         return false;
     }
 
-    void begin_search(const SlotOwner& owner) {
-        cursor_.run = run_of(owner);
-        if (owner.is_in_cluster && cursor_.layout == 0) cursor_.layout = layout_by(owner).checksum;
-        if (!owner.is_in_cluster && !is_redlock()) require_all_slots();
+    void begin_search(const SearchedMaster& master) {
+        cursor_.run = master.run();
+        if (master.owner().is_in_cluster && cursor_.layout == 0) cursor_.layout = master.layout().checksum;
+        if (!master.owner().is_in_cluster && !is_redlock()) require_all_slots();
+    }
+
+    /// Returns whether no slot has moved. Otherwise, the search of the cluster begins anew.
+    [[nodiscard]] bool confirm_layout(const SearchedMaster& master) {
+        if (!master.owner().is_in_cluster || cursor_.layout == 0) return true;
+        // A master knows best which slots it has. The connection may not yet know a new master.
+        const SearchedMaster::LayoutSummary layout = master.layout();
+        if (layout.checksum == cursor_.layout && layout.masters <= owners_->size()) return true;
+        repeat("the slots of the cluster keep moving", 0);
+        cursor_.layout = 0;
+        return false;
     }
 
     /// Searches again from the master of `slot` on. Throws `MasterFailed` with `why` if it has done that too often.
@@ -164,22 +161,16 @@ class Listing {
     }
 
     /// Sends one SCAN, and adds its locks. Returns whether it was the last.
-    [[nodiscard]] bool scan(const SlotOwner& owner) {
+    [[nodiscard]] bool scan(const SearchedMaster& master) {
         const std::size_t count = count_for_step();
-        const Outcome outcome = ask(
-            owner, Command{"SCAN"}.add(cursor_.of_scan).add("MATCH").add(pattern_).add("COUNT").add(count));
-        // Only after a command does a connection to sentinels know its master.
-        const std::uint16_t master = crc16(address_of(owner));
-        if (cursor_.of_scan != "0" && owner.can_fail_over && cursor_.master != master) {
+        const Reply reply = master.scan(cursor_.of_scan, pattern_, count);
+        const std::uint16_t address = crc16(master.address());
+        if (cursor_.of_scan != "0" && master.owner().can_fail_over && cursor_.master != address) {
             cursor_.of_scan = "0";
             return false;
         }
-        if (outcome.reply().is(Reply::Kind::error))
-            throw MasterFailed{error_of(address_of(owner), outcome.reply())};
-        const std::vector<Reply>& parts = outcome.reply().elements();
-        if (parts.size() != 2 || parts[0].text().empty())
-            throw MasterFailed{Error{
-                Errc::bad_reply, "redis at " + address_of(owner) + ": the answer to SCAN is not understood"}};
+        const std::vector<Reply>& parts = reply.elements();
+        if (parts.size() != 2 || parts[0].text().empty()) master.refuse(reply, "SCAN");
         const Found found = sort_out(parts[1].elements());
         // The locks may lie densely behind many other keys. The same cursor then gets a lower COUNT.
         const bool is_too_many = found.size() > size_of_step() + size_of_step() / 2 + 20;
@@ -187,61 +178,9 @@ class Listing {
         if (is_too_many && count_for_step() < count) return false;
         page_.keys_searched += count;
         cursor_.of_scan = parts[0].text();
-        cursor_.master = master;
+        cursor_.master = address;
         add(found);
         return cursor_.of_scan == "0";
-    }
-
-    /// Throws `MasterFailed` unless the outcome is a reply.
-    [[nodiscard]] Outcome ask(const SlotOwner& owner, const Command& command) const {
-        Outcome outcome =
-            servers_.calls({}).execute(cursor_.server, owner.first_slot, command, servers_.deadline());
-        if (!outcome.has_reply()) throw MasterFailed{Error{outcome.fault().code, outcome.fault().message}};
-        return outcome;
-    }
-
-    /// Returns 0 if the server does not tell, or not this user.
-    [[nodiscard]] std::uint32_t run_of(const SlotOwner& owner) const {
-        const Outcome info = ask(owner, Command{"INFO"}.add("server"));
-        const std::optional<std::string_view> id = info_field(info.reply().text(), "run_id");
-        return id ? checksum_of(*id) : 0;
-    }
-
-    struct LayoutSummary {
-        std::uint32_t checksum;
-        std::size_t masters;
-    };
-
-    [[nodiscard]] LayoutSummary layout_by(const SlotOwner& owner) const {
-        const Outcome outcome = ask(owner, Command{"CLUSTER"}.add("SLOTS"));
-        if (outcome.reply().is(Reply::Kind::error))
-            throw MasterFailed{error_of(owner.address, outcome.reply())};
-        const auto ranges = cluster::parse_slots(outcome.reply(), "unknown");
-        if (!ranges)
-            throw MasterFailed{Error{Errc::bad_reply, "redis at " + owner.address +
-                                                          ": the answer to CLUSTER SLOTS is not understood"}};
-        std::string text;
-        std::set<std::string> masters;
-        for (const cluster::Layout::Span& each : cluster::Layout{*ranges}.spans) {
-            text += cluster::range_text(each.first, each.last) + ' ' + each.master + ' ';
-            masters.insert(each.master);
-        }
-        return {checksum_of(text), masters.size()};
-    }
-
-    /// Returns whether no slot has moved. Otherwise, the search of the cluster begins anew.
-    [[nodiscard]] bool confirm_layout(const SlotOwner& owner) {
-        if (!owner.is_in_cluster || cursor_.layout == 0 || owner.is_unknown()) return true;
-        // A master knows best which slots it has. The connection may not yet know a new master.
-        const LayoutSummary layout = layout_by(owner);
-        if (layout.checksum == cursor_.layout && layout.masters <= owners_->size()) return true;
-        repeat("the slots of the cluster keep moving", 0);
-        cursor_.layout = 0;
-        return false;
-    }
-
-    [[nodiscard]] std::string address_of(const SlotOwner& owner) const {
-        return owner.is_in_cluster ? owner.address : server().address();
     }
 
     /// The COUNT grows only in steps, because a few keys say little about the next ones.

@@ -1,0 +1,99 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/connection/server_info.hpp>
+#include <kunci/detail/slot_owner.hpp>
+#include <kunci/engine/admin/cursor.hpp>
+#include <kunci/engine/admin/servers.hpp>
+#include <kunci/engine/redis/cluster/layout.hpp>
+#include <kunci/engine/redis/cluster/slot_ranges.hpp>
+#include <kunci/error.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace kunci::detail::admin {
+
+/// Ends the search of one master. The list may go on without it.
+struct MasterFailed : Error {
+    explicit MasterFailed(const Error& error) : Error{error} {}
+};
+
+/// The commands that a list sends to one master. Each throws `MasterFailed` if the master fails.
+class SearchedMaster {
+  public:
+    struct LayoutSummary {
+        std::uint32_t checksum;  ///< Of which master has which slots.
+        std::size_t masters;
+    };
+
+    /// `servers` must outlive this.
+    SearchedMaster(const Servers& servers, std::size_t server, SlotOwner owner)
+        : servers_{servers}, server_{server}, owner_{std::move(owner)} {}
+
+    [[nodiscard]] const SlotOwner& owner() const { return owner_; }
+
+    /// Only after a command does a connection to sentinels know its master.
+    [[nodiscard]] std::string address() const {
+        return owner_.is_in_cluster ? owner_.address : servers_[server_].address();
+    }
+
+    /// Returns any reply, since an error may be that of a new master about the old master's cursor.
+    [[nodiscard]] Reply scan(const std::string& cursor, const std::string& pattern, std::size_t count) const {
+        return ask(Command{"SCAN"}.add(cursor).add("MATCH").add(pattern).add("COUNT").add(count));
+    }
+
+    /// Returns a checksum of the run ID, or 0 if the server does not tell it to this user.
+    [[nodiscard]] std::uint32_t run() const {
+        const Reply info = ask(Command{"INFO"}.add("server"));
+        const std::optional<std::string_view> id = info_field(info.text(), "run_id");
+        return id ? checksum_of(*id) : 0;
+    }
+
+    [[nodiscard]] LayoutSummary layout() const {
+        const Reply reply = ask(Command{"CLUSTER"}.add("SLOTS"));
+        const auto ranges = cluster::parse_slots(reply, "unknown");
+        if (!ranges) refuse(reply, "CLUSTER SLOTS");
+        const cluster::Layout layout{*ranges};
+        std::string text;
+        std::set<std::string> masters;
+        for (const cluster::Layout::Span& each : layout.spans) {
+            text += cluster::range_text(each.first, each.last) + ' ' + each.master + ' ';
+            masters.insert(each.master);
+        }
+        return {checksum_of(text), masters.size()};
+    }
+
+    /// For a `reply` to `command` that is an error, or has the wrong form.
+    [[noreturn]] void refuse(const Reply& reply, const std::string& command) const {
+        if (reply.is(Reply::Kind::error)) throw MasterFailed{error_of(address(), reply)};
+        throw MasterFailed{Error{
+            Errc::bad_reply, "redis at " + address() + ": the answer to " + command + " is not understood"}};
+    }
+
+  private:
+    [[nodiscard]] Reply ask(const Command& command) const {
+        if (owner_.is_unknown()) {
+            throw MasterFailed{
+                Error{Errc::cluster_down, "no address is known for the master of slots " +
+                                              cluster::range_text(owner_.first_slot, owner_.last_slot)}};
+        }
+        const Outcome outcome =
+            servers_.calls({}).execute(server_, owner_.first_slot, command, servers_.deadline());
+        if (!outcome.has_reply()) throw MasterFailed{Error{outcome.fault().code, outcome.fault().message}};
+        return outcome.reply();
+    }
+
+    const Servers& servers_;
+    std::size_t server_;
+    SlotOwner owner_;
+};
+
+}  // namespace kunci::detail::admin
