@@ -4,6 +4,7 @@
 
 #include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/adapters/hiredis/url_list.hpp>
+#include <kunci/adapters/hiredis/url_text.hpp>
 #include <kunci/detail/saved_text.hpp>
 #include <kunci/parse_time.hpp>
 
@@ -13,7 +14,6 @@
 #include "url_text.hpp"
 
 #include <algorithm>
-#include <cctype>
 #include <cstddef>
 #include <cstring>
 #include <map>
@@ -109,12 +109,40 @@ class CommandLine {
         const std::optional<std::string> attached =
             word != name ? std::optional{word.substr(name.size() + 1)} : std::nullopt;
         if (!takes) return own_.push_back(name);  // `check_options` knows which subcommand lacks it
-        if (takes == Takes::nothing)
+        if (takes == Takes::nothing) {
+            if (!attached && !rest_.empty() && is_word_for_truth(rest_.front())) note_doubt(name);
             return own_.push_back(attached ? name + '=' + truth_in(*attached, name) : name);
+        }
         std::string value = attached ? *attached : take_value_of(name);
         if (name == "--redis") reject_unquoted_list();
         while (takes == Takes::time && continues_time(value)) value += ' ' + take();
         own_.insert(own_.end(), {name, encoded(value)});
+        if (rest_.empty()) return;
+        if (takes == Takes::time ? is_time(value + ' ' + rest_.front())
+                                 : name == "--redis" && has_redis_scheme(rest_.front()))
+            note_doubt(name);
+    }
+
+    /// The next word may be meant for `option`, as in "--yes false" or "--notice 1m 30s". It must not become one of several
+    /// keys to break.
+    void note_doubt(const std::string& option) {
+        doubt_ = in_quotes(rest_.front()) + " may be a key, or belong to " + option + "; write " + option +
+                 "=\"VALUE\", or put the keys behind --";
+    }
+
+    [[nodiscard]] static bool is_time(const std::string& text) {
+        return detail::TimeParser{text}.parse().has_value();
+    }
+
+    /// Locks are often named by numbers, so "1" and "0" do not count.
+    [[nodiscard]] static bool is_word_for_truth(const std::string& word) {
+        return word.size() > 1 && truth_of(word).has_value();
+    }
+
+    [[nodiscard]] static std::optional<bool> truth_of(const std::string& word) {
+        if (detail::is_among(word, " true t yes y on enable 1 ")) return true;
+        if (detail::is_among(word, " false f no n off disable 0 ")) return false;
+        return std::nullopt;
     }
 
     /// An unset variable without quotes leaves no word, and the next option must not take its place.
@@ -129,14 +157,8 @@ class CommandLine {
 
     /// Returns "true" or "false" for the value of a flag, as in --shared=no. An empty value must not switch it on.
     [[nodiscard]] static std::string truth_in(const std::string& value, const std::string& flag) {
-        std::string word = ' ' + value + ' ';
-        for (char& each : word) each = static_cast<char>(std::tolower(static_cast<unsigned char>(each)));
-        const auto is_among = [&](std::string_view words) {
-            return flag.starts_with("--") && value.find(' ') == std::string::npos &&
-                   words.find(word) != std::string_view::npos;
-        };
-        if (is_among(" true t yes y on enable 1 ")) return "true";
-        if (is_among(" false f no n off disable 0 ")) return "false";
+        if (const std::optional<bool> truth = truth_of(value); truth && flag.starts_with("--"))
+            return *truth ? "true" : "false";
         throw std::invalid_argument(flag + " takes no value" +
                                     (flag.starts_with("--") ? " but true or false" : "") + ", and not " +
                                     in_quotes(value));
@@ -152,9 +174,6 @@ class CommandLine {
     /// True if the next word belongs to `time`, as in "90 s" or "1h 30m". After a time that is complete, the
     /// word may as well be the key or the command.
     [[nodiscard]] bool continues_time(const std::string& time) const {
-        const auto is_time = [](const std::string& text) {
-            return detail::TimeParser{text}.parse().has_value();
-        };
         if (rest_.empty() || detail::unquoted(time).empty() || !is_time(time + ' ' + rest_.front()))
             return false;
         const auto begins_job = [](const std::string& word) {
@@ -162,7 +181,7 @@ class CommandLine {
         };
         const bool has_job =
             std::ranges::any_of(options_, begins_job) || std::ranges::any_of(rest_, begins_job);
-        return !is_time(time) || (has_key_ && has_job);
+        return !is_time(time) || (keys_ > 0 && has_job);
     }
 
     /// Returns nothing for an unknown option. The subcommand may not be known yet, so an option takes the same in every
@@ -200,15 +219,21 @@ class CommandLine {
         while (!rest_.empty() && rest_.front() != "--") {
             if (next_is_option()) {
                 take_option();
-            } else if (!has_command || !std::exchange(has_key_, true)) {
-                own_.push_back(encoded(take()));
+            } else if (!has_command || keys_ == 0) {
+                take_key();
             } else {
                 break;
             }
         }
         check_options();
         if (!rest_.empty() && rest_.front() == "--") take();
-        while (!has_command && !rest_.empty()) own_.push_back(encoded(take()));
+        while (!has_command && !rest_.empty()) take_key();
+        if (subcommand_ == "break" && keys_ > 1 && !doubt_.empty()) throw std::invalid_argument(doubt_);
+    }
+
+    void take_key() {
+        own_.push_back(encoded(take()));
+        ++keys_;
     }
 
     void check_without_subcommand() const {
@@ -259,7 +284,8 @@ class CommandLine {
     Words own_;
     Words options_;  // the names of the options in own_
     std::string subcommand_;
-    bool has_key_ = false;  // of `kunci run`
+    std::size_t keys_ = 0;
+    std::string doubt_;  // see `note_doubt`
 };
 
 /// Returns what kunci.bash offers, one word on each line: the options of a subcommand, or else the subcommands.

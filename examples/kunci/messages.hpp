@@ -19,18 +19,22 @@ namespace kunci::command {
 
 /// Returns the position of the first value that a connection string gives as a password by name, or the size of `text`.
 [[nodiscard]] inline std::size_t start_of_named_password(std::string_view text) {
-    std::string lower{text};
-    for (char& c : lower) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-    std::size_t start = text.size();
-    const auto note = [&](std::string_view marker, std::size_t from) {
-        if (const std::size_t at = lower.find(marker, from); at != std::string::npos)
-            start = std::min(start, at + marker.size());
-    };
-    for (const std::string_view marker :
-         {"password=", "password =", "pass=", "pwd=", "auth=", "auth[", "token="})
-        note(marker, 0);
-    for (const std::string_view flag : {" -a ", " --pass "}) note(flag, lower.find("-cli "));
-    return start;
+    const std::size_t cli = text.find("-cli");
+    std::string name;  // what stands before `at`, as the readers of connection strings compare it
+    for (std::size_t at = 0; at < text.size(); ++at) {
+        const auto byte = static_cast<unsigned char>(text[at]);
+        const auto follows = [&name](std::initializer_list<std::string_view> names) {
+            return std::ranges::any_of(names,
+                                       [&name](std::string_view each) { return name.ends_with(each); });
+        };
+        if ((byte == '=' || byte == '[') && follows({"password", "pass", "pwd", "auth", "token"}))
+            return at + 1;
+        const bool is_blank = std::isspace(byte) != 0;
+        if (is_blank && at > cli && follows({"-a", "--pass"})) return at + 1;
+        if (!is_blank && byte != '_' && byte != '\'' && byte != '"')
+            name += static_cast<char>(std::tolower(byte));
+    }
+    return text.size();
 }
 
 /// Overwrites the passwords in one argument that contains a URL or another connection string.

@@ -5,11 +5,13 @@
 #include "program.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/redis_server.hpp"
+#include "support/relay.hpp"
 
 #include <gtest/gtest.h>
 #include <signal.h>
 
 #include <chrono>
+#include <cstddef>
 #include <map>
 #include <string>
 
@@ -126,6 +128,39 @@ TEST_F(BreakMany, refuses_what_an_unset_variable_leaves) {
     EXPECT_EQ(keys(), all_keys_);
 }
 
+TEST_F(BreakMany, takes_no_word_for_a_key_that_may_belong_to_an_option) {
+    for (const Arguments& each :
+         {Arguments{"break", "mail", "--yes", "false"}, Arguments{"break", "--yes", "no", "mail"},
+          Arguments{"break", "mail", "-y", "--notice", "1m", "30s"},
+          Arguments{"break", "mail", "-y", "--redis", server_.url(), "redis://:sesame@127.0.0.1:1"}}) {
+        const Result result = kunci_on(server_, each);
+        EXPECT_EQ(result.exit_code, 64);
+        EXPECT_PRED2(contains, result.err, "may be a key, or belong to");
+        EXPECT_FALSE(contains(result.err, "sesame"));
+    }
+    EXPECT_EQ(keys(), all_keys_);
+    EXPECT_EQ(kunci_on(server_, {"break", "--notice=0", "--yes", "--", "no", "mail"}).exit_code, 0);
+}
+
+TEST_F(BreakMany, reads_the_locks_again_after_silence) {
+    Relay relay{server_.port()};
+    relay.drop_replies(1);
+    const Result result = result_of(Program{{"break", "job:1", "job:2", "--dry-run"}, {.url = relay.url()}});
+    EXPECT_EQ(result.exit_code, 0) << result.err;
+    expect_cells(result.out, "job:1", {{"STATE", "held"}});
+}
+
+TEST(BreakManyOfRedlock, may_leave_stale_keys_which_hide_no_held_lock_from_status) {
+    ThreeServers servers;
+    const std::string token(32, 'a');
+    servers[0].command(
+        {"EVAL", "for i = 1, 150 do redis.call('set', 'lock:a' .. i, ARGV[1], 'ex', 600) end", "0", token});
+    for (const std::size_t each : {1U, 2U}) servers[each].command({"SET", "lock:z", token, "EX", "600"});
+    const Result result = kunci_on(servers.urls(), {"status"});
+    expect_cells(result.out, "z", {{"STATE", "held"}});
+    EXPECT_EQ(result.err, "");
+}
+
 TEST_F(BreakMany, shows_its_progress_and_leaves_nothing_stuck_if_it_is_interrupted) {
     PseudoTerminal terminal;
     Program breaker = terminal.run(
@@ -133,8 +168,14 @@ TEST_F(BreakMany, shows_its_progress_and_leaves_nothing_stuck_if_it_is_interrupt
     ASSERT_TRUE(poll_until([&] { return contains(terminal.shown(), "the notice ends in "); }, 60s));
     ::kill(breaker.pid(), SIGKILL);
     for (const char* key : {"lock:job:1", "lock:mail"}) {
-        EXPECT_EQ(server_.cli({"GET", key}), "released");
+        EXPECT_PRED2(contains, server_.cli({"GET", key}), "/being broken");
         EXPECT_NEAR(static_cast<double>(server_.command({"TTL", key}).integer()), 3500, 101);
+    }
+    for (const char* selection : {"mail", "--all"}) {
+        const Result again = kunci_on(server_, {"break", selection, "--yes"});
+        EXPECT_EQ(again.exit_code, 1);
+        EXPECT_PRED2(contains, again.out + again.err,
+                     "an earlier break is still running; --notice 0 ends it");
     }
 }
 
@@ -157,6 +198,9 @@ TEST_F(BreakMany, is_pointed_to_by_what_people_type_first) {
     for (const char* subcommand : {"status", "break"})
         EXPECT_PRED2(contains, kunci_on(server_, {subcommand, "job*"}).err,
                      std::string{"use kunci "} + subcommand + " --prefix");
+    EXPECT_PRED2(contains, break_at_once({"--prefix", "job*"}).err, "not a pattern");
+    EXPECT_PRED2(contains, break_at_once({"--prefix", "lock:job"}).err, "leave out lock:");
+    EXPECT_PRED2(contains, break_at_once({"--label", "web-3"}).err, "--label-prefix");
     EXPECT_PRED2(contains, kunci_on(server_, {"unlock", "mail"}).err, "did you mean break?");
     EXPECT_PRED2(contains, kunci_on(server_, {"release", "mail"}).err, "use kunci break");
     EXPECT_EQ(kunci_on(server_, {"status", "--prefix", "ma", "--json"}).document()["locks"].size(), 1U);

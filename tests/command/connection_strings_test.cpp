@@ -17,7 +17,8 @@ TEST(ConnectionString, works_and_leaves_no_password_in_the_process_list) {
     for (const std::string& string :
          {"127.0.0.1:" + port + ",Password=tops3cret,ssl=False",
           "redis://127.0.0.1:" + port + "?auth=tops3cret", "redis-cli -p " + port + " -a tops3cret",
-          "redis-cli -u redis://tops3cret@127.0.0.1:" + port}) {
+          "redis-cli -u redis://tops3cret@127.0.0.1:" + port, "redis-cli -p " + port + "\n-a\ttops3cret",
+          "127.0.0.1:" + port + ",pass_word  =tops3cret"}) {
         Program program{{"run", "k", "--redis", string, "--", "sh", "-c", "cat /proc/$PPID/cmdline"}, {}};
         EXPECT_EQ(program.exit_code(), 0) << program.err();
         EXPECT_TRUE(mentions(program.out(), "xxxxxxxxx"));

@@ -1,5 +1,7 @@
 // LockAdmin breaks many locks at once, only the tenures that were seen, and with the notice that the caller wants.
 #include <kunci/admin.hpp>
+#include <kunci/scripts/admin_scripts.hpp>
+#include <kunci/scripts/sha1.hpp>
 
 #include "admin_helpers.hpp"
 #include "support/cluster.hpp"
@@ -8,6 +10,7 @@
 #include "support/queue_reaches.hpp"
 #include "support/redis_server.hpp"
 #include "support/sentinel_group.hpp"
+#include "support/slack.hpp"
 #include "support/stand_in.hpp"
 #include "support/thrown_by.hpp"
 
@@ -22,6 +25,7 @@
 #include <stdexcept>
 #include <stop_token>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace kunci::test::admin {
@@ -61,6 +65,13 @@ void expect_to_clear_a_host(const std::string& urls) {
     EXPECT_EQ(names_in(admin), (Names{"job:x", "readers"}));
     EXPECT_FALSE(locks->refresh(dead_reader, 1h));
     EXPECT_TRUE(locks->refresh(live_reader, 1h) && locks->refresh(neighbour, 1h));
+}
+
+// With a wrong digest, each call would work, but only after a NOSCRIPT.
+TEST(AdminScripts, have_the_digests_of_their_texts) {
+    for (const scripts::Script* each :
+         {&scripts::tenure_of_rest, &scripts::tenure_of_group, &scripts::break_string, &scripts::break_group})
+        EXPECT_EQ(each->sha1, std::string_view(scripts::sha1_hex(each->text).data(), 40)) << each->text;
 }
 
 class AdminBreak : public ::testing::Test {
@@ -105,8 +116,7 @@ TEST_F(AdminBreak, takes_all_locks_before_the_first_notice_ends) {
         admin_.select({.everything = true}).locks,
         {.notice = 30min, .cancel = stop.get_token(), .on_progress = stop_once_all_are_taken});
     EXPECT_EQ(count_broken(reports), 1000);
-    EXPECT_EQ(std::ranges::count(admin_.list({.page_size = 2000}).locks, State::released, &LockStatus::state),
-              1000);
+    EXPECT_EQ(admin_.select({.label = "being broken"}).locks.size(), 1000U);
     EXPECT_TRUE(ttl_of("1") > 0 && ttl_of("1") <= 1'800'000);
 }
 
@@ -245,6 +255,66 @@ TEST_F(AdminBreak, keeps_the_lock_taken_for_the_notice_or_the_rest_of_the_lease)
     EXPECT_TRUE(admin_.status("d").is_free());
 }
 
+/// Begins a break that lasts until the lease has ended, and does not wait for that.
+void begin_safe_break(const LockAdmin& admin, const LockSelection& selection) {
+    std::stop_source stop;
+    const auto reports = admin.break_locks(
+        admin.select(selection).locks, {.notice = BreakOptions::until_lease_ends,
+                                        .cancel = stop.get_token(),
+                                        .on_progress = [&](const BreakProgress&) { stop.request_stop(); }});
+    EXPECT_TRUE(reports.at(0).is_broken());
+}
+
+TEST_F(AdminBreak, lets_the_long_notice_of_an_earlier_break_run_unless_it_is_to_give_none) {
+    for (const bool shared : {false, true}) {
+        static_cast<void>(locks_.acquire("k", {.ttl = 1h, .shared = shared}));
+        begin_safe_break(admin_, {.everything = true});
+        EXPECT_EQ(admin_.break_lock("k").outcome, BreakResult::Outcome::changed_hands);
+        EXPECT_EQ(
+            count_broken(admin_.break_locks(admin_.select({.everything = true}).locks, {.notice = 1min})), 0);
+        EXPECT_GT(ttl_of("k"), 3'000'000);
+        EXPECT_TRUE(admin_.break_lock("k", at_once));
+        EXPECT_TRUE(admin_.status("k").is_free());
+    }
+}
+
+TEST_F(AdminBreak, awaits_no_lease_where_only_the_rest_of_hold_at_least_is_left) {
+    ASSERT_TRUE(locks_.release(locks_.acquire("job", {.hold_at_least = 1h})));
+    ASSERT_TRUE(locks_.release(locks_.acquire("pool", {.hold_at_least = 1h, .limit = 2})));
+    EXPECT_EQ(count_broken(admin_.break_locks(admin_.select({.everything = true}).locks, safely)), 2);
+    EXPECT_EQ(server_.cli({"DBSIZE"}), "0");
+}
+
+TEST_F(AdminBreak, leaves_the_free_permits_of_a_semaphore_in_use) {
+    static_cast<void>(locks_.acquire("k", {.ttl = 1h, .limit = 2, .label = "dead"}));
+    begin_safe_break(admin_, {.label = "dead"});
+    EXPECT_TRUE(locks_.try_acquire("k", {.limit = 2}));
+    EXPECT_FALSE(locks_.try_acquire("k", {.limit = 2}));
+}
+
+TEST_F(AdminBreak, tells_a_guard_that_loses_its_permit) {
+    const LockGuard guard = locks_.lock("k", {.limit = 2});
+    EXPECT_EQ(count_broken(admin_.break_locks(admin_.status_of_all({"k"}))), 1);
+    EXPECT_FALSE(guard.held()) << repeat_if_stalled(300ms);
+}
+
+TEST_F(AdminBreak, spares_the_checksums_of_an_application_where_there_is_no_key_prefix) {
+    server_.command({"SET", "etag:1", some_token});
+    server_.command({"SET", "edit:1", some_token, "EX", "600"});
+    EXPECT_EQ(keys_of(LockAdmin(server_.url(), {.key_prefix = ""}).select({.prefix = "e"}).locks),
+              Keys{"edit:1"});
+}
+
+TEST(AdminBreakOfRedlock, selects_by_label_among_readers_that_only_one_of_the_live_servers_has) {
+    std::array<RedisServer, 3> servers;
+    for (const char* label : {"dead", "alive"})
+        static_cast<void>(client(servers[0]).acquire(label, {.ttl = 1h, .shared = true, .label = label}));
+    servers[2].kill();
+    const LockAdmin admin{{servers[0].url(), servers[1].url(), servers[2].url()}, unhurried};
+    EXPECT_EQ(count_broken(admin.break_locks(admin.select({.label = "dead"}).locks, at_once)), 1);
+    EXPECT_EQ(servers[0].cli({"KEYS", "lock:*"}), "lock:alive");
+}
+
 /// Only one of a client's guards has the heartbeat, so the others notice late.
 void expect_no_overlap(const std::string& urls) {
     const auto service = make_lock_client(urls, unhurried);
@@ -282,7 +352,7 @@ TEST(AdminBreakOfRedlock, keeps_each_server_taken_for_the_longest_lease) {
                                        .cancel = stop.get_token(),
                                        .on_progress = [&](const BreakProgress&) { stop.request_stop(); }}));
     for (const RedisServer& each : servers) {
-        EXPECT_TRUE(poll_until([&] { return each.cli({"GET", "lock:k"}) == "released"; }, 10s));
+        EXPECT_TRUE(poll_until([&] { return each.cli({"GET", "lock:k"}).ends_with("/being broken"); }, 10s));
         EXPECT_GT(each.command({"TTL", "lock:k"}).integer(), 3000);
     }
 }

@@ -31,7 +31,8 @@ struct Ending {
 }
 
 [[nodiscard]] Ending ending_of(BreakResult result, const LockState& lock, const BreakOptions& options) {
-    if (!result) return changed_hands();
+    if (!result)
+        return is_being_broken(lock) ? Ending{exit_code::failure, words_of_earlier_break} : changed_hands();
     if (lock.state != State::held || lock.is_reserved()) return {0, "broken"};
     if (options.notice == kunci::BreakOptions::until_lease_ends) return {0, "broken; its lease has ended"};
     const std::string late = "notices at the next refresh, at most a third of the ttl later";
@@ -57,12 +58,13 @@ struct Ending {
 }
 
 [[nodiscard]] Ending ask_and_break(ServerSet& servers, const LockState& lock, const BreakOptions& options) {
+    if (lock.state == State::held && !lock.is_reserved() && !is_being_broken(lock))
+        warn_of_live_holders(options);
     if (const auto refusal = refusal_of(question_about(lock), options)) return *refusal;
     try {
         const BreakResult result = with_progress(options, [&](const kunci::BreakOptions& how) {
             return servers.admin().break_lock(lock.key, lock.tenure, how);
         });
-        if (result && lock.state == State::held && !lock.is_reserved()) warn_of_live_holders(options);
         return ending_of(result, lock, options);
     } catch (const Error& error) {
         return {exit_code::trouble, "it may be broken or not: " + text_of(error)};

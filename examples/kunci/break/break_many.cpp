@@ -41,6 +41,7 @@ constexpr Fate broken{"broken", "broken", 0};
 constexpr Fate was_free{"was_free", "free already", 0};
 constexpr Fate changed_hands{"changed_hands", "not broken: it has changed hands in the meantime",
                              exit_code::failure};
+constexpr Fate being_broken{"being_broken", words_of_earlier_break, exit_code::failure};
 constexpr Fate spared{"spared", "spared: it is no lock of kunci, or a record of --once-per", 0};
 constexpr Fate other_holder{"other_holder", "not broken: no holder has such a label", exit_code::failure};
 constexpr Fate unknown{"unknown", "it may be broken or not", exit_code::trouble};
@@ -56,6 +57,10 @@ struct Entry {
     return options.selection.label || options.selection.label_prefix;
 }
 
+[[nodiscard]] bool lacks_quorum(const LockStatus& lock, const ServerSet& servers) {
+    return lock.errors.size() + servers.quorum() > servers.size();
+}
+
 [[nodiscard]] SelectedLocks select_locks(const ServerSet& servers, const BreakOptions& options) {
     LockSelection selection = options.selection;
     for (std::string& name : selection.names) {
@@ -63,7 +68,24 @@ struct Entry {
     }
     ProgressLine line;
     selection.on_progress = [&line](std::size_t keys, std::size_t locks) { line.show_search(keys, locks); };
-    return Patience{options.servers.patience}.repeat([&] { return servers.admin().select(selection); });
+    // A search throws for silence. A lock that is named only becomes unknown.
+    const auto why_failed = [&servers](const SelectedLocks& found) {
+        const auto unread = std::ranges::find_if(
+            found.locks, [&](const LockStatus& each) { return lacks_quorum(each, servers); });
+        return unread != found.locks.end() ? text_of(reason_among(unread->errors, servers.size())) : "";
+    };
+    const Patience patience{options.servers.patience};
+    return patience.reread([&] { return patience.repeat([&] { return servers.admin().select(selection); }); },
+                           why_failed);
+}
+
+/// Says why a selection that has found nothing may not mean what the user thinks.
+void explain_empty_selection(const LockSelection& selection, const std::string& key_prefix) {
+    const std::string prefix = selection.prefix.value_or("");
+    if (prefix.find_first_of("*?") != std::string::npos) say("--prefix is text, not a pattern");
+    if (!key_prefix.empty() && prefix.starts_with(key_prefix))
+        say("--prefix follows the key prefix, so leave out " + key_prefix);
+    if (selection.label) say("--label must be the whole label; --label-prefix takes its beginning");
 }
 
 [[nodiscard]] const Fate& fate_of_spared(const LockStatus& lock, const BreakOptions& options) {
@@ -71,7 +93,7 @@ struct Entry {
     return is_by_label(options) && !options.selection.names.empty() ? fate::other_holder : fate::spared;
 }
 
-[[nodiscard]] const Fate& fate_of(const BreakReport& report) {
+[[nodiscard]] const Fate& fate_of(const BreakReport& report, const LockStatus& seen) {
     if (!report.result) return fate::unknown;
     switch (report.result->outcome) {
         case BreakResult::Outcome::broken:
@@ -83,7 +105,7 @@ struct Entry {
         case BreakResult::Outcome::changed_hands:
             break;
     }
-    return fate::changed_hands;
+    return is_being_broken(seen) ? fate::being_broken : fate::changed_hands;
 }
 
 /// Returns, for example, "2 of 5" for a shared lock.
@@ -144,20 +166,19 @@ void break_selected(const ServerSet& servers, const std::vector<LockStatus>& loc
     const std::vector<BreakReport> reports = with_progress(
         options, [&](const kunci::BreakOptions& how) { return servers.admin().break_locks(locks, how); });
     for (std::size_t i = 0; i < reports.size(); ++i) {
-        entries[i].fate = &fate_of(reports[i]);
+        entries[i].fate = &fate_of(reports[i], locks[i]);
         if (reports[i].error) entries[i].error = text_of(*reports[i].error);
     }
     const auto failed = std::ranges::find(entries, &fate::unknown, &Entry::fate);
     if (failed != entries.end()) say(failed->error);
-    if (std::ranges::any_of(reports, &BreakReport::is_broken)) warn_of_live_holders(options);
 }
 
-[[nodiscard]] int exit_code_of(const std::vector<Entry>& entries, const BreakOptions& options) {
+[[nodiscard]] int exit_code_of(const std::vector<Entry>& entries, const ServerSet& servers,
+                               const BreakOptions& options) {
     int code = 0;
     for (const Entry& each : entries) {
         const bool was_wanted = each.fate == &fate::spared && !options.selection.names.empty();
-        const bool is_unread =
-            each.fate == &fate::selected && each.lock.tenure.empty() && !each.lock.errors.empty();
+        const bool is_unread = each.fate == &fate::selected && lacks_quorum(each.lock, servers);
         code = (std::max)({code, each.fate->exit_code, was_wanted ? exit_code::failure : 0,
                            is_unread ? exit_code::trouble : 0});
     }
@@ -185,6 +206,8 @@ int break_many(const BreakOptions& options) {
                                                << describe_exceptions(entries, options) << std::flush;
     }
     const std::string locks_at = counted(count, "lock") + " at " + servers.addresses_in_words();
+    if (count == 0) explain_empty_selection(options.selection, servers.key_prefix());
+    if (count > 0) warn_of_live_holders(options);
     const bool wants_break = count > 0 && !options.dry_run;
     const bool is_declined = wants_break && !is_confirmed("Break " + locks_at + '?', options);
     if (wants_break && !is_declined) break_selected(servers, found.locks, entries, options);
@@ -198,7 +221,7 @@ int break_many(const BreakOptions& options) {
         std::cout << describe_exceptions(std::span{entries}.first(count), options) << "broke " << broken
                   << " of " << locks_at << '\n';
     }
-    return is_declined ? exit_code::failure : exit_code_of(entries, options);
+    return is_declined ? exit_code::failure : exit_code_of(entries, servers, options);
 }
 
 }  // namespace kunci::command

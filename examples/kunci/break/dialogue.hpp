@@ -3,6 +3,7 @@
 // What `kunci break` says to a person, for one lock and for many.
 
 #include <kunci/admin.hpp>
+#include <kunci/engine/admin/own_keys.hpp>
 
 #include "../durations.hpp"
 #include "../messages.hpp"
@@ -48,7 +49,14 @@ auto with_progress(const BreakOptions& options, const auto& run) {
     return run(kunci::BreakOptions{.notice = options.notice, .on_progress = show});
 }
 
-/// Call after a holder has lost its lock.
+/// Whether the notice period of an earlier break keeps the lock taken.
+[[nodiscard]] inline bool is_being_broken(const LockStatus& lock) {
+    return lock.label == detail::admin::long_notice_label;
+}
+inline constexpr const char* words_of_earlier_break =
+    "not broken: the notice of an earlier break is still running; --notice 0 ends it";
+
+/// Call before the question, if a holder would lose its lock.
 inline void warn_of_live_holders(const BreakOptions& options) {
     if (options.notice == kunci::BreakOptions::until_lease_ends) return;
     say("a live holder may still work beside the next one, for up to a third of its ttl; --notice lease "

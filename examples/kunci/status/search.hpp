@@ -5,6 +5,7 @@
 
 #include "../error_text.hpp"
 #include "../progress.hpp"
+#include "../server_set.hpp"
 
 #include <cstddef>
 #include <iterator>
@@ -24,13 +25,15 @@ struct Found {
 
 /// Reads pages until there are more locks than `limit`, or no more. It keeps one job more than `limit` at most. Shows a
 /// progress line on a terminal if it takes long.
-[[nodiscard]] inline Found search(const LockAdmin& admin, const std::string& prefix, std::size_t limit) {
-    // A small database fits into one page, so a list that is cut off has the first names of the alphabet.
+[[nodiscard]] inline Found search(const ServerSet& servers, const std::string& prefix, std::size_t limit) {
+    // A small database fits into one page, so a list that is cut off has the first names of the alphabet. The locks of a
+    // Redlock are read at once, or the stale keys of one server could fill the list.
     ListOptions options{.prefix = prefix,
                         .page_size = 1000,
                         .time_limit = ProgressLine::interval,
                         .allow_partial = true,
-                        .names_only = true};
+                        .names_only = servers.size() == 1};
+    const LockAdmin admin = servers.admin();
     Found found;
     std::size_t searched = 0;
     ProgressLine progress;

@@ -36,7 +36,7 @@ struct Overview {
 };
 
 [[nodiscard]] Overview list_all(const ServerSet& servers, const std::string& prefix, std::size_t limit) {
-    const Found found = search(servers.admin(), prefix, limit);
+    const Found found = search(servers, prefix, limit);
     const auto end_of_first = [limit](const std::set<std::string>& names) {
         return std::next(names.begin(), static_cast<std::ptrdiff_t>((std::min)(names.size(), limit)));
     };

@@ -32,6 +32,7 @@ inline constexpr char replace_function[] = R"lua(-- KEYS: the lock
 local seen = ARGV[1] -- a value; or the ends of a rest, or members, one on each line
 local notice = tonumber(ARGV[2]) -- or -1, for as long as the lease may last
 local least = tonumber(ARGV[3]) -- even if the key would expire sooner
+local mark = ARGV[4] -- the value that keeps the lock taken
 
 -- A holder's lease ends before its key, so no notice need be longer than that has left.
 local function span_for(left)
@@ -45,7 +46,7 @@ local function replace_key()
     if span < 0 then return redis.error_reply('ERR the key never expires, so its lease has no known end') end
     span = string.format('%.0f', math.max(span, least))
     redis.pcall('pexpire', KEYS[1], span) -- lets the SET pass when the server is out of memory
-    local reply = redis.pcall('set', KEYS[1], 'released', 'px', span)
+    local reply = redis.pcall('set', KEYS[1], mark, 'px', span)
     if not reply.err then return tonumber(span) end
     if notice < 0 then return reply end
   end
@@ -71,20 +72,21 @@ inline constexpr auto tenure_of_group_text = joined(R"lua(-- KEYS: the lock
 -- returns the members of the group that are alive, the oldest first
 local lock, most = KEYS[1], ARGV[1]
 )lua",
-                                                    clock_function, intent_constants, R"lua(
+                                                    clock_function, R"lua(
 local now, members = microseconds() / 1000, {}
-for _, start in ipairs(redis.call('zrangebyscore', lock, '-inf', '(' .. INTENT_SCORE, 'limit', '0', most)) do
-  local member = start:sub(2)
+for _, entry in ipairs(redis.call('zrangebyscore', lock, '-inf', '-1', 'limit', '0', most)) do
+  local member = entry:match('^@(.*)')
+  if not member then break end
   if tonumber(redis.call('zscore', lock, member) or 0) > now then members[#members + 1] = member end
 end
 return members
 )lua");
 
 /// A refresh does not change the order. group_functions.hpp describes the key.
-inline constexpr Script tenure_of_group{tenure_of_group_text, "29b0a12c8783caabddf6571e8c14892e97f342d3", 1};
+inline constexpr Script tenure_of_group{tenure_of_group_text, "2e54edca62d14db1997cbd7a31579fea41059a34", 1};
 
 inline constexpr auto break_string_text = joined(replace_function, R"lua(
-local is_rest = ARGV[4] == '1'
+local is_rest = ARGV[5] == '1'
 if not is_rest then return redis.pcall('get', KEYS[1]) == seen and replace_key() or -1 end
 )lua",
                                                  clock_function, end_of_rest_function, R"lua(
@@ -95,35 +97,40 @@ end
 return -1
 )lua");
 
-/// Replaces a value by the mark of `hold_at_least`, which every release of kunci takes for another's lock. The mark
-/// expires by itself, so the caller may die at any time.
-inline constexpr Script break_string{break_string_text, "db82701b5e387daa7eb4e1588b69b723ac1651b0", 1};
+/// Replaces a value by a mark, which every release of kunci takes for another's lock. The mark expires by itself, so the
+/// caller may die at any time.
+inline constexpr Script break_string{break_string_text, "39da328b3d4fb99e6e46460e9672eec17e750d55", 1};
 
 inline constexpr auto break_group_text = joined(replace_function, clock_function, name_constants,
                                                 limit_function, member_functions, stand_in_function, R"lua(
-local spares_others = ARGV[4] == '1'
+local spares_others = ARGV[5] == '1'
 if redis.call('type', KEYS[1]).ok ~= 'zset' then return -1 end
 local holders, members = open_group(KEYS[1]), {}
 for member in seen:gmatch('[^\n]+') do
   if left_of(holders, member) then members[#members + 1] = member end
 end
 if #members == 0 then return -1 end
-if not spares_others or #members == redis.call('zcount', KEYS[1], holders.now + 1, '+inf') then
-  return replace_key()
+if not spares_others then return replace_key() end
+
+-- Returns the member that keeps the permit of a holder taken.
+local function mark_for(holder)
+  if mark == 'released' then return stand_in(holder, '/released') end
+  return redis.sha1hex(holder):sub(1, 2 * DIGITS) .. holder:match('%*%d*') .. mark:match('/.*')
 end
+
 local longest = 0
 for _, member in ipairs(members) do
-  local span = span_for(left_of(holders, member))
+  local is_holder = #member:match('^%x*') == 2 * DIGITS
+  local span = is_holder and span_for(left_of(holders, member)) or 0
   redis.call('zrem', KEYS[1], '@' .. member) -- ZADD passes under OOM only after another write
-  if span > 0 then put(holders, stand_in(member, '/released'), span) end
+  if span > 0 then put(holders, mark_for(member), span) end
   remove(holders, member)
   longest = math.max(longest, span)
 end
 return math.floor(longest)
 )lua");
 
-/// The same for a group that still has one of the members. If others are to stay, each of the members gets such a mark.
-/// Otherwise the whole key does, which a heartbeat notices.
-inline constexpr Script break_group{break_group_text, "8e5ce5a63b4b045a399b81b343eb3a01545a516b", 1};
+/// The same for a group that still has one of the members. If others are to stay, each of the members gets a mark.
+inline constexpr Script break_group{break_group_text, "227bcf8d0d3d9d4f552f302f7d311dcbef491622", 1};
 
 }  // namespace kunci::scripts

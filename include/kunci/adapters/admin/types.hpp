@@ -24,7 +24,7 @@ struct LockStatus {
         unknown,   ///< Too few servers answer. See `errors`.
         free,      ///< Nothing.
         held,      ///< A holder, or a reservation for a waiter whose turn has come.
-        released,  ///< The rest of `LockOptions::hold_at_least`, or of a break.
+        released,  ///< The rest of `LockOptions::hold_at_least`, or of a break with a short notice.
         foreign,   ///< Something that kunci has not written, or a shared lock whose holders cannot be read.
     };
 
@@ -138,6 +138,9 @@ struct BreakOptions {
     /// The default is enough for a dead holder, and for a guard with default options that is the only one of its client.
     /// **Any other guard notices at its next refresh, up to a third of its `ttl` later.** With `until_lease_ends`, the
     /// lock stays taken for as long as its key had left. That fails for a key without an expiry, and without scripts.
+    ///
+    /// During a period above the default, the lock has the label "being broken". A later break with a shorter period
+    /// leaves it alone, unless that period is 0.
     TimeSpan notice = std::chrono::milliseconds{1500};
     /// A stop request ends the call early. The locks that are broken by then still become free after their notice, and
     /// the others fail with `Errc::cancelled`.
@@ -152,7 +155,7 @@ struct BreakResult {
     enum class Outcome : std::uint8_t {
         broken,         ///< The lock was taken away.
         was_free,       ///< There was nothing to break.
-        changed_hands,  ///< The tenure has ended, and the lock is taken again.
+        changed_hands,  ///< The tenure has ended, and the lock is taken again, or is being broken.
         not_a_lock,     ///< The key is empty, has a type that no lock of kunci has, or is spared.
     };
 

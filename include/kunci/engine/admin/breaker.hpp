@@ -3,7 +3,7 @@
 // Takes locks away from their holders.
 //
 // A holder learns of that only from its next heartbeat or refresh. If the key were just deleted, a waiter would work
-// beside it until then. So the key first gets the value `released`, and expires after the notice period.
+// beside it until then. So the key first gets a mark, and expires after the notice period.
 
 #include <kunci/adapters/admin/types.hpp>
 #include <kunci/clock.hpp>
@@ -19,6 +19,7 @@
 #include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/error.hpp>
 #include <kunci/lock_key.hpp>
+#include <kunci/lock_token.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/scripts/shared_scripts.hpp>
@@ -43,9 +44,11 @@ namespace kunci::detail::admin {
 [[nodiscard]] inline bool is_spared(const Reading& lock) {
     // A time slot that 0.1.0 has claimed looks like a held lock, so its name must decide.
     if (is_bookkeeping(lock.lock_key) || is_window_key(lock.lock_key)) return true;
-    return !lock.secrets.empty() && !lock.status.has_other_type
-               ? !is_rest(lock) && !is_token(lock.secrets.front())
-               : lock.status.state == LockStatus::State::foreign && !may_be_shared(lock.status);
+    // Without a key prefix, the keys of an application are found too. A checksum looks like a token, but never expires.
+    if (lock.lock_key == lock.status.key && lock.status.is_stuck) return true;
+    if (lock.secrets.empty() || lock.status.has_other_type)
+        return lock.status.state == LockStatus::State::foreign && !may_be_shared(lock.status);
+    return !is_rest(lock) && !is_token(lock.secrets.front());
 }
 
 /// One lock to break, and what has become of it.
@@ -125,12 +128,11 @@ class Breaker {
         const LockStatus& status = lock.status;
         const bool is_left_alone = scope_ == Scope::bulk && is_spared(lock);
         const std::string_view tenure = wanted.tenure.value_or(status.tenure);
-        const std::vector<std::string> secrets = secrets_in(tenure, lock);
+        std::vector<std::string> secrets = secrets_in(tenure, lock);
+        std::erase_if(secrets, [&](const std::string& each) { return would_shorten_notice(each, status); });
         if (!secrets.empty() && !is_left_alone)
-            return Replacement{lock, secrets, tenure, notice_for(lock), scope_ == Scope::bulk};
-        const bool is_unread = status.state == State::unknown || may_be_shared(status) ||
-                               (status.is_shared() && lock.secrets.empty());
-        if (is_unread) wanted.errors = status.errors;
+            return Replacement{lock, secrets, tenure, notice_for(status), scope_ == Scope::bulk};
+        if (status.state == State::unknown || is_unread(lock, servers_)) wanted.errors = status.errors;
         const bool is_foreign =
             is_left_alone || (lock.secrets.empty() && (status.state == State::foreign || status.is_stuck));
         wanted.result.outcome = status.is_free() ? BreakResult::Outcome::was_free
@@ -139,27 +141,32 @@ class Breaker {
         return std::nullopt;
     }
 
-    [[nodiscard]] TimeSpan notice_for(const Reading& lock) const {
-        return may_have_holder_to_tell(lock.status) ? options_.notice : TimeSpan{};
+    /// A long notice period of an earlier break runs to its end, unless the caller wants none at all.
+    [[nodiscard]] bool would_shorten_notice(const std::string& secret, const LockStatus& lock) const {
+        return label_of(secret) == long_notice_label && options_.notice > TimeSpan{} &&
+               options_.notice < TimeSpan{lock.time_left};
     }
 
-    [[nodiscard]] bool may_have_holder_to_tell(const LockStatus& lock) const {
+    [[nodiscard]] TimeSpan notice_for(const LockStatus& lock) const {
+        const TimeSpan usual = BreakOptions{}.notice;
         switch (lock.state) {
             case LockStatus::State::held:
-                return !lock.is_reserved() ||
-                       lock.has_other_type;  // a waiter whose turn has come is not at work
+                // A waiter whose turn has come is not yet at work.
+                return lock.is_reserved() && !lock.has_other_type ? TimeSpan{} : options_.notice;
             case LockStatus::State::released:
-                // One that ends within the notice period may be the notice of another break.
-                return lock.has_other_type || TimeSpan{lock.time_left} <= options_.notice;
+                // Nobody has the lock, unless its key is about to end: it may then be the notice of another break.
+                return lock.has_other_type || TimeSpan{lock.time_left} <= usual
+                           ? (std::min)(options_.notice, usual)
+                           : TimeSpan{};
             case LockStatus::State::foreign:
                 // Another library sends no heartbeat, for which the default is made. But it refreshes, and has a lease.
-                return options_.notice > BreakOptions{}.notice;
+                return options_.notice > usual ? options_.notice : TimeSpan{};
             case LockStatus::State::free:
-                return false;
+                return {};
             case LockStatus::State::unknown:
                 break;
         }
-        return true;
+        return options_.notice;
     }
 
     void settle(Break& wanted, const Replacement& replacement) {

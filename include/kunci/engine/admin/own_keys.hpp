@@ -1,6 +1,6 @@
 #pragma once
 
-// The names of the keys that kunci keeps beside locks. reference/keys.md describes them.
+// The keys that kunci keeps beside locks, and its marks. reference/keys.md describes them.
 
 #include <algorithm>
 #include <array>
@@ -14,6 +14,11 @@ inline constexpr std::string_view last_runs_suffix = "@last-run";
 
 /// The value of a window key begins with this, unless 0.1.0 has created it.
 inline constexpr std::string_view window_mark = "see-last-run/";
+
+/// What keeps a broken lock taken for a notice period above the default. Unlike `released`, it tells later breaks that a
+/// holder may be at work. It is a token with a label, so every release shows it as a holder.
+inline constexpr std::string_view long_notice_label = "being broken";
+inline constexpr std::string_view long_notice_mark = "00000000000000000000000000000001/being broken";
 
 /// Whether `key` has the name of a time slot of `kunci run --once-per`.
 [[nodiscard]] inline bool is_window_key(std::string_view key) {

@@ -1,6 +1,6 @@
 #pragma once
 
-// The step of a break that writes: it replaces a tenure by `released`, on each server whose key still has that tenure.
+// The step of a break that writes: it replaces a tenure by a mark, on each server whose key still has that tenure.
 // So a client that has acquired the lock since then keeps it.
 
 #include <kunci/adapters/admin/types.hpp>
@@ -8,6 +8,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/engine/admin/own_keys.hpp>
 #include <kunci/engine/admin/readings.hpp>
 #include <kunci/engine/admin/servers.hpp>
 #include <kunci/engine/admin/tenures.hpp>
@@ -38,6 +39,7 @@ class Replacement {
     Replacement(const Reading& seen, const std::vector<std::string>& secrets, std::string_view tenure,
                 TimeSpan notice, bool spares_others)
         : lock{&seen},
+          mark{notice > BreakOptions{}.notice ? long_notice_mark : "released"},
           outlasts_lease_{notice == BreakOptions::until_lease_ends},
           notice_{std::chrono::ceil<milliseconds>(outlasts_lease_ ? Duration::zero() : notice.value())} {
         KUNCI_ASSERT(seen.status.has_other_type ? !secrets.empty() : secrets.size() == 1);
@@ -64,7 +66,7 @@ class Replacement {
             .add(seen_)
             .add(outlasts_lease_ ? -1 : notice_.count())
             .add(least.count());
-        return command.add(kind_ == Kind::rest || kind_ == Kind::permits ? 1 : 0);
+        return command.add(mark).add(kind_ == Kind::rest || kind_ == Kind::permits ? 1 : 0);
     }
 
     /// Only a script can compare more than a value, or read how long the key has left in the instant that it is replaced.
@@ -72,7 +74,7 @@ class Replacement {
 
     /// For Valkey 8.1, Redis 8.4 and later, where a user can lock without scripts.
     [[nodiscard]] Command by_set() const {
-        Command command = Command{"SET"}.add_key(lock->lock_key).add("released").add("IFEQ").add(seen_);
+        Command command = Command{"SET"}.add_key(lock->lock_key).add(mark).add("IFEQ").add(seen_);
         return command.add("PX").add((std::max)(notice_, milliseconds{1}).count());
     }
     [[nodiscard]] milliseconds notice_by_set() const { return notice_; }
@@ -89,6 +91,7 @@ class Replacement {
     }
 
     const Reading* lock;
+    std::string_view mark;
     std::size_t matched = 0;         ///< So many servers have had the tenure.
     milliseconds kept_for{0};        ///< The longest for which one of them keeps the lock taken.
     std::vector<Error> errors = {};  ///< One for each server that has not answered.
@@ -167,7 +170,7 @@ inline void replace_keys(const Servers& servers, std::span<Replacement> all) {
         if (!each.needs_cover(servers)) continue;
         covers.push_back(Command{"SET"}
                              .add_key(each.lock->lock_key)
-                             .add("released")
+                             .add(each.mark)
                              .add("NX")
                              .add("PX")
                              .add(each.kept_for.count()));

@@ -103,7 +103,7 @@ class Selector {
     /// Leaves only the wanted holders in the tenure, and returns whether there are any.
     [[nodiscard]] bool narrow_to_label(Reading& lock) const {
         LockStatus& status = lock.status;
-        if (lock.secrets.empty() && !status.errors.empty())
+        if (is_unread(lock, servers_))
             fail("kunci: cannot read who holds " + printable(lock.lock_key), status.errors);
         // The labels of a reservation and of a rest are no holder's.
         const auto is_wanted_holder = [this](const std::string& secret) {

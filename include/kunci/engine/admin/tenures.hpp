@@ -36,8 +36,18 @@ namespace kunci::detail::admin {
 /// How many members of a group a tenure has.
 enum class Members : std::int8_t { oldest = 100, all = -1 };
 
-[[nodiscard]] inline bool is_group(const Reading& lock) {
-    return lock.status.has_other_type && lock.status.is_shared();
+/// While a server of a Redlock is down, the others may not tell whether a group is held. Its members can still be read.
+[[nodiscard]] inline bool may_have_members(const Reading& lock) {
+    return lock.status.has_other_type &&
+           (lock.status.is_shared() || lock.status.state == LockStatus::State::unknown);
+}
+
+/// Whether `lock` has no secrets only because they could not be read. Its `errors` then say why.
+[[nodiscard]] inline bool is_unread(const Reading& lock, const Servers& servers) {
+    const LockStatus& status = lock.status;
+    const bool is_unasked = status.state == LockStatus::State::unknown && status.on_servers == 0;
+    return lock.secrets.empty() && !status.errors.empty() &&
+           (is_unasked || may_be_shared(status) || status.errors.size() + servers.quorum() > servers.size());
 }
 
 [[nodiscard]] inline bool is_rest(const Reading& lock) {
@@ -128,7 +138,7 @@ inline void add_tenures(const Servers& servers, std::span<Reading> readings, Mem
     std::vector<Reading*> groups;
     for (Reading& each : readings) {
         if (is_rest(each)) rests.push_back(&each);
-        if (is_group(each)) groups.push_back(&each);
+        if (may_have_members(each)) groups.push_back(&each);
     }
     in_rounds(std::span{rests}, [&](std::span<Reading*> some) { add_ends(servers, some); });
     in_rounds(std::span{groups}, [&](std::span<Reading*> some) { add_members(servers, some, members); });
