@@ -57,10 +57,6 @@ struct Entry {
     return options.selection.label || options.selection.label_prefix;
 }
 
-[[nodiscard]] bool lacks_quorum(const LockStatus& lock, const ServerSet& servers) {
-    return lock.errors.size() + servers.quorum() > servers.size();
-}
-
 [[nodiscard]] SelectedLocks select_locks(const ServerSet& servers, const BreakOptions& options) {
     LockSelection selection = options.selection;
     for (std::string& name : selection.names) {
@@ -71,7 +67,7 @@ struct Entry {
     // A search throws for silence. A lock that is named only becomes unknown.
     const auto why_failed = [&servers](const SelectedLocks& found) {
         const auto unread = std::ranges::find_if(
-            found.locks, [&](const LockStatus& each) { return lacks_quorum(each, servers); });
+            found.locks, [&](const LockStatus& each) { return servers.lack_quorum(each.errors); });
         return unread != found.locks.end() ? text_of(reason_among(unread->errors, servers.size())) : "";
     };
     const Patience patience{options.servers.patience};
@@ -178,7 +174,7 @@ void break_selected(const ServerSet& servers, const std::vector<LockStatus>& loc
     int code = 0;
     for (const Entry& each : entries) {
         const bool was_wanted = each.fate == &fate::spared && !options.selection.names.empty();
-        const bool is_unread = each.fate == &fate::selected && lacks_quorum(each.lock, servers);
+        const bool is_unread = each.fate == &fate::selected && servers.lack_quorum(each.lock.errors);
         code = (std::max)({code, each.fate->exit_code, was_wanted ? exit_code::failure : 0,
                            is_unread ? exit_code::trouble : 0});
     }

@@ -102,7 +102,7 @@ class Breaker {
     };
 
     static void give_up(std::span<Break> some) {
-        for (Break& each : some) each.errors = {Error{Errc::cancelled, "the call was cancelled before"}};
+        for (Break& each : some) each.errors = {Error{Errc::cancelled, "the call was cancelled first"}};
     }
 
     void take_away(std::span<Break> some) {
@@ -171,7 +171,7 @@ class Breaker {
 
     void settle(Break& wanted, const Replacement& replacement) {
         using std::chrono::milliseconds;
-        if (servers_.size() - replacement.errors.size() < servers_.quorum()) {
+        if (servers_.lack_quorum(replacement.errors)) {
             wanted.errors = replacement.errors;
             return;
         }

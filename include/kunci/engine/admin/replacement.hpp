@@ -86,8 +86,8 @@ class Replacement {
 
     /// Whether the holder could claim a server that lacks its key. The other holders of a group must be able to.
     [[nodiscard]] bool needs_cover(const Servers& servers) const {
-        return kept_for > milliseconds{0} && matched < servers.size() &&
-               servers.size() - errors.size() >= servers.quorum() && kind_ != Kind::permits;
+        return kept_for > milliseconds{0} && matched < servers.size() && !servers.lack_quorum(errors) &&
+               kind_ != Kind::permits;
     }
 
     const Reading* lock;
@@ -118,6 +118,10 @@ inline void stand_in_for_script(const Servers& servers, std::span<const Replacem
     const auto is_due = [&](std::size_t server, std::size_t i) {
         return !all[i].needs_script() && refuses_scripts(outcomes[server].of_commands[i]);
     };
+    const auto has_refused = [](const Outcomes& server) {
+        return std::ranges::any_of(server.of_commands, refuses_scripts);
+    };
+    if (std::ranges::none_of(outcomes, has_refused)) return;
     std::vector<Command> commands;
     for (const Replacement& each : all) commands.push_back(std::invoke(command, each));
     std::vector<Outcomes> instead = outcomes;

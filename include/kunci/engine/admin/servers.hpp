@@ -123,6 +123,10 @@ class Servers {
 
     [[nodiscard]] std::size_t size() const { return connections_.size(); }
     [[nodiscard]] std::size_t quorum() const { return protocol::quorum_of(size()); }
+    /// Whether too few servers are left beside those that have given `errors`, one each.
+    [[nodiscard]] bool lack_quorum(const std::vector<Error>& errors) const {
+        return errors.size() + quorum() > size();
+    }
     [[nodiscard]] const std::string& key_prefix() const { return key_prefix_; }
     /// For a command that is sent now.
     [[nodiscard]] Deadline deadline() const { return saturating_add(SteadyClock::now(), timeout_); }

@@ -47,7 +47,7 @@ enum class Members : std::int8_t { oldest = 100, all = -1 };
     const LockStatus& status = lock.status;
     const bool is_unasked = status.state == LockStatus::State::unknown && status.on_servers == 0;
     return lock.secrets.empty() && !status.errors.empty() &&
-           (is_unasked || may_be_shared(status) || status.errors.size() + servers.quorum() > servers.size());
+           (is_unasked || may_be_shared(status) || servers.lack_quorum(status.errors));
 }
 
 [[nodiscard]] inline bool is_rest(const Reading& lock) {
