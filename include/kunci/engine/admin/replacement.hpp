@@ -32,7 +32,7 @@ namespace kunci::detail::admin {
 /// One tenure to replace, and what the servers have made of that.
 class Replacement {
   public:
-    using milliseconds = std::chrono::milliseconds;
+    using Milliseconds = std::chrono::milliseconds;
 
     /// `secrets`: those of `seen` that `tenure` names. `spares_others`: the other members of a group keep their permits.
     /// `seen` must outlive this.
@@ -41,7 +41,7 @@ class Replacement {
         : lock{&seen},
           mark{notice > BreakOptions{}.notice ? long_notice_mark : "released"},
           outlasts_lease_{notice == BreakOptions::until_lease_ends},
-          notice_{std::chrono::ceil<milliseconds>(outlasts_lease_ ? Duration::zero() : notice.value())} {
+          notice_{std::chrono::ceil<Milliseconds>(outlasts_lease_ ? Duration::zero() : notice.value())} {
         KUNCI_ASSERT(seen.status.has_other_type ? !secrets.empty() : secrets.size() == 1);
         // One entry on each line, because a command has room for few arguments.
         if (seen.status.has_other_type) {
@@ -57,8 +57,8 @@ class Replacement {
 
     [[nodiscard]] Command by_script(scripts::Form form) const {
         // The holder of a Redlock could claim a server whose key has ended before the others.
-        const bool expires = lock->longest_time_left != (milliseconds::max)();
-        const milliseconds least = outlasts_lease_ ? (expires ? lock->longest_time_left : milliseconds{0})
+        const bool expires = lock->longest_time_left != (Milliseconds::max)();
+        const Milliseconds least = outlasts_lease_ ? (expires ? lock->longest_time_left : Milliseconds{0})
                                                    : (std::min)(notice_, lock->longest_time_left);
         Command command =
             scripts::call(lock->status.has_other_type ? scripts::break_group : scripts::break_string, form);
@@ -75,9 +75,9 @@ class Replacement {
     /// For Valkey 8.1, Redis 8.4 and later, where a user can lock without scripts.
     [[nodiscard]] Command by_set() const {
         Command command = Command{"SET"}.add_key(lock->lock_key).add(mark).add("IFEQ").add(seen_);
-        return command.add("PX").add((std::max)(notice_, milliseconds{1}).count());
+        return command.add("PX").add((std::max)(notice_, Milliseconds{1}).count());
     }
-    [[nodiscard]] milliseconds notice_by_set() const { return notice_; }
+    [[nodiscard]] Milliseconds notice_by_set() const { return notice_; }
 
     /// For Tair. It can give no notice.
     [[nodiscard]] Command by_compare_and_delete() const {
@@ -86,14 +86,14 @@ class Replacement {
 
     /// Whether the holder could claim a server that lacks its key. The other holders of a group must be able to.
     [[nodiscard]] bool needs_cover(const Servers& servers) const {
-        return kept_for > milliseconds{0} && matched < servers.size() && !servers.lack_quorum(errors) &&
+        return kept_for > Milliseconds{0} && matched < servers.size() && !servers.lack_quorum(errors) &&
                kind_ != Kind::permits;
     }
 
     const Reading* lock;
     std::string_view mark;
     std::size_t matched = 0;         ///< So many servers have had the tenure.
-    milliseconds kept_for{0};        ///< The longest for which one of them keeps the lock taken.
+    Milliseconds kept_for{0};        ///< The longest for which one of them keeps the lock taken.
     std::vector<Error> errors = {};  ///< One for each server that has not answered.
 
   private:
@@ -101,7 +101,7 @@ class Replacement {
     enum class Kind : std::uint8_t { value, rest, group, permits };
 
     bool outlasts_lease_;
-    milliseconds notice_;  // unless it outlasts the lease
+    Milliseconds notice_;  // unless it outlasts the lease
     Kind kind_ = Kind::value;
     std::string seen_;  // as the scripts take it
 };
