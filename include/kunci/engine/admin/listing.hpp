@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/adapters/admin/types.hpp>
+#include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/slot_owner.hpp>
@@ -163,14 +164,14 @@ class Listing {
     /// Sends one SCAN, and adds its locks. Returns whether it was the last.
     [[nodiscard]] bool scan(const SearchedMaster& master) {
         const std::size_t count = count_for_step();
-        const Reply reply = master.scan(cursor_.of_scan, pattern_, count);
+        const Outcome outcome = master.scan(cursor_.of_scan, pattern_, count);
         const std::uint16_t address = crc16(master.address());
         if (cursor_.of_scan != "0" && master.owner().can_fail_over && cursor_.master != address) {
             cursor_.of_scan = "0";
             return false;
         }
-        const std::vector<Reply>& parts = reply.elements();
-        if (parts.size() != 2 || parts[0].text().empty()) master.refuse(reply, "SCAN");
+        const std::vector<Reply>& parts = outcome.reply().elements();
+        if (parts.size() != 2 || parts[0].text().empty()) master.refuse(outcome.reply(), "SCAN");
         const Found found = sort_out(parts[1].elements());
         // The locks may lie densely behind many other keys. The same cursor then gets a lower COUNT.
         const bool is_too_many = found.size() > size_of_step() + size_of_step() / 2 + 20;

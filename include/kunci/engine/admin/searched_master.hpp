@@ -46,21 +46,22 @@ class SearchedMaster {
     }
 
     /// Returns any reply, since an error may be that of a new master about the old master's cursor.
-    [[nodiscard]] Reply scan(const std::string& cursor, const std::string& pattern, std::size_t count) const {
+    [[nodiscard]] Outcome scan(const std::string& cursor, const std::string& pattern,
+                               std::size_t count) const {
         return ask(Command{"SCAN"}.add(cursor).add("MATCH").add(pattern).add("COUNT").add(count));
     }
 
     /// Returns a checksum of the run ID, or 0 if the server does not tell it to this user.
     [[nodiscard]] std::uint32_t run() const {
-        const Reply info = ask(Command{"INFO"}.add("server"));
-        const std::optional<std::string_view> id = info_field(info.text(), "run_id");
+        const Outcome info = ask(Command{"INFO"}.add("server"));
+        const std::optional<std::string_view> id = info_field(info.reply().text(), "run_id");
         return id ? checksum_of(*id) : 0;
     }
 
     [[nodiscard]] LayoutSummary layout() const {
-        const Reply reply = ask(Command{"CLUSTER"}.add("SLOTS"));
-        const auto ranges = cluster::parse_slots(reply, "unknown");
-        if (!ranges) refuse(reply, "CLUSTER SLOTS");
+        const Outcome slots = ask(Command{"CLUSTER"}.add("SLOTS"));
+        const auto ranges = cluster::parse_slots(slots.reply(), "unknown");
+        if (!ranges) refuse(slots.reply(), "CLUSTER SLOTS");
         const cluster::Layout layout{*ranges};
         std::string text;
         std::set<std::string> masters;
@@ -79,16 +80,17 @@ class SearchedMaster {
     }
 
   private:
-    [[nodiscard]] Reply ask(const Command& command) const {
+    /// The outcome has a reply.
+    [[nodiscard]] Outcome ask(const Command& command) const {
         if (owner_.is_unknown()) {
             throw MasterFailed{
                 Error{Errc::cluster_down, "no address is known for the master of slots " +
                                               cluster::range_text(owner_.first_slot, owner_.last_slot)}};
         }
-        const Outcome outcome =
+        Outcome outcome =
             servers_.calls({}).execute(server_, owner_.first_slot, command, servers_.deadline());
         if (!outcome.has_reply()) throw MasterFailed{Error{outcome.fault().code, outcome.fault().message}};
-        return outcome.reply();
+        return outcome;
     }
 
     const Servers& servers_;
