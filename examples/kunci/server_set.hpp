@@ -65,7 +65,7 @@ class ServerSet : public detail::admin::Servers {
             const std::optional<Error> error = error_in(server, outcome);
             error ? replies.errors.push_back(*error) : replies.good.push_back(outcome.reply());
         }
-        if (replies.good.size() < quorum()) throw reason_among(replies.errors, size());
+        if (lack_quorum(replies.errors)) throw reason_among(replies.errors, size());
         return replies;
     }
 
