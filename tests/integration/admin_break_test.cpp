@@ -1,7 +1,5 @@
 // LockAdmin breaks many locks at once, only the tenures that were seen, and with the notice that the caller wants.
 #include <kunci/admin.hpp>
-#include <kunci/scripts/admin_scripts.hpp>
-#include <kunci/scripts/sha1.hpp>
 
 #include "admin_helpers.hpp"
 #include "support/cluster.hpp"
@@ -25,7 +23,6 @@
 #include <stdexcept>
 #include <stop_token>
 #include <string>
-#include <string_view>
 #include <vector>
 
 namespace kunci::test::admin {
@@ -35,6 +32,14 @@ using Keys = std::vector<std::string>;
 
 const BreakOptions at_once{.notice = 0s};
 const BreakOptions safely{.notice = BreakOptions::until_lease_ends};
+
+/// Cancels one call at its first report of progress, so that a test need not await the `notice`.
+BreakOptions cancelled_after_first_round(TimeSpan notice) {
+    std::stop_source stop;
+    return {.notice = notice,
+            .cancel = stop.get_token(),
+            .on_progress = [stop](const BreakProgress&) mutable { stop.request_stop(); }};
+}
 
 Keys keys_of(const std::vector<LockStatus>& locks) {
     Keys keys;
@@ -65,13 +70,6 @@ void expect_to_clear_a_host(const std::string& urls) {
     EXPECT_EQ(names_in(admin), (Names{"job:x", "readers"}));
     EXPECT_FALSE(locks->refresh(dead_reader, 1h));
     EXPECT_TRUE(locks->refresh(live_reader, 1h) && locks->refresh(neighbour, 1h));
-}
-
-// With a wrong digest, each call would work, but only after a NOSCRIPT.
-TEST(AdminScripts, have_the_digests_of_their_texts) {
-    for (const scripts::Script* each :
-         {&scripts::tenure_of_rest, &scripts::tenure_of_group, &scripts::break_string, &scripts::break_group})
-        EXPECT_EQ(each->sha1, std::string_view(scripts::sha1_hex(each->text).data(), 40)) << each->text;
 }
 
 class AdminBreak : public ::testing::Test {
@@ -122,12 +120,8 @@ TEST_F(AdminBreak, takes_all_locks_before_the_first_notice_ends) {
 
 TEST_F(AdminBreak, leaves_each_lock_untouched_or_ending_if_it_is_cancelled) {
     fill(server_, "lock:", 1000);
-    std::stop_source stop;
-    const auto reports = admin_.break_locks(
-        admin_.select({.everything = true}).locks,
-        {.notice = 1min, .cancel = stop.get_token(), .on_progress = [&](const BreakProgress&) {
-             stop.request_stop();
-         }});
+    const auto reports =
+        admin_.break_locks(admin_.select({.everything = true}).locks, cancelled_after_first_round(1min));
     EXPECT_TRUE(count_broken(reports) > 0 && count_broken(reports) < 1000);
     for (const BreakReport& each : reports) {
         EXPECT_EQ(each.is_broken(), ttl_of(each.key) <= 60'000) << each.key;
@@ -235,11 +229,7 @@ TEST_F(AdminBreak, tells_the_rest_of_one_run_from_that_of_the_next) {
 
 TEST_F(AdminBreak, keeps_the_lock_taken_for_the_notice_or_the_rest_of_the_lease) {
     const auto ttl_during = [this](const std::string& key, TimeSpan notice) {
-        std::stop_source stop;
-        EXPECT_TRUE(admin_.break_lock(
-            key, {.notice = notice, .cancel = stop.get_token(), .on_progress = [&](const BreakProgress&) {
-                      stop.request_stop();
-                  }}));
+        EXPECT_TRUE(admin_.break_lock(key, cancelled_after_first_round(notice)));
         return std::chrono::round<std::chrono::minutes>(std::chrono::milliseconds{ttl_of(key)});
     };
     for (const char* key : {"a", "b", "c", "d"})
@@ -257,11 +247,8 @@ TEST_F(AdminBreak, keeps_the_lock_taken_for_the_notice_or_the_rest_of_the_lease)
 
 /// Begins a break that lasts until the lease has ended, and does not wait for that.
 void begin_safe_break(const LockAdmin& admin, const LockSelection& selection) {
-    std::stop_source stop;
-    const auto reports = admin.break_locks(
-        admin.select(selection).locks, {.notice = BreakOptions::until_lease_ends,
-                                        .cancel = stop.get_token(),
-                                        .on_progress = [&](const BreakProgress&) { stop.request_stop(); }});
+    const auto reports = admin.break_locks(admin.select(selection).locks,
+                                           cancelled_after_first_round(BreakOptions::until_lease_ends));
     EXPECT_TRUE(reports.at(0).is_broken());
 }
 
@@ -346,11 +333,8 @@ TEST(AdminBreakOfRedlock, keeps_each_server_taken_for_the_longest_lease) {
     const std::array<RedisServer, 3> servers;
     servers[0].command({"SET", "lock:k", some_token, "EX", "3600"});
     servers[1].command({"SET", "lock:k", some_token, "EX", "600"});
-    std::stop_source stop;
     const LockAdmin admin{{servers[0].url(), servers[1].url(), servers[2].url()}, unhurried};
-    EXPECT_TRUE(admin.break_lock("k", {.notice = BreakOptions::until_lease_ends,
-                                       .cancel = stop.get_token(),
-                                       .on_progress = [&](const BreakProgress&) { stop.request_stop(); }}));
+    EXPECT_TRUE(admin.break_lock("k", cancelled_after_first_round(BreakOptions::until_lease_ends)));
     for (const RedisServer& each : servers) {
         EXPECT_TRUE(poll_until([&] { return each.cli({"GET", "lock:k"}).ends_with("/being broken"); }, 10s));
         EXPECT_GT(each.command({"TTL", "lock:k"}).integer(), 3000);

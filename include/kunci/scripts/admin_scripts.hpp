@@ -33,6 +33,7 @@ local seen = ARGV[1] -- a value; or the ends of a rest, or members, one on each 
 local notice = tonumber(ARGV[2]) -- or -1, for as long as the lease may last
 local least = tonumber(ARGV[3]) -- even if the key would expire sooner
 local mark = ARGV[4] -- the value that keeps the lock taken
+local kind = ARGV[5] -- '1' for the ends of a rest, or for members whose group keeps its other holders
 
 -- A holder's lease ends before its key, so no notice need be longer than that has left.
 local function span_for(left)
@@ -58,6 +59,7 @@ end
 // NOLINTEND(*-avoid-c-arrays)
 
 inline constexpr auto tenure_of_rest_text = joined(R"lua(-- KEYS: the lock
+-- ARGV: none
 -- returns when its key expires if that is `released`, else nil
 )lua",
                                                    clock_function, end_of_rest_function, R"lua(
@@ -65,7 +67,7 @@ return end_of_rest()
 )lua");
 
 /// Each rest of `hold_at_least` has the same value, so only its end on the server's clock tells it from a later rest.
-inline constexpr Script tenure_of_rest{tenure_of_rest_text, "38f2d4b423f667a715303f30a766a845c4828550", 1};
+inline constexpr Script tenure_of_rest{tenure_of_rest_text, "d5b6f4e3439801491e544aa7a9bf86f2bce66849", 1};
 
 inline constexpr auto tenure_of_group_text = joined(R"lua(-- KEYS: the lock
 -- ARGV: the most members to return, or -1 for all
@@ -86,7 +88,7 @@ return members
 inline constexpr Script tenure_of_group{tenure_of_group_text, "2e54edca62d14db1997cbd7a31579fea41059a34", 1};
 
 inline constexpr auto break_string_text = joined(replace_function, R"lua(
-local is_rest = ARGV[5] == '1'
+local is_rest = kind == '1'
 if not is_rest then return redis.pcall('get', KEYS[1]) == seen and replace_key() or -1 end
 )lua",
                                                  clock_function, end_of_rest_function, R"lua(
@@ -99,11 +101,11 @@ return -1
 
 /// Replaces a value by a mark, which every release of kunci takes for another's lock. The mark expires by itself, so the
 /// caller may die at any time.
-inline constexpr Script break_string{break_string_text, "39da328b3d4fb99e6e46460e9672eec17e750d55", 1};
+inline constexpr Script break_string{break_string_text, "86e659c6b28b6911c46b951876ddc9af8071a31d", 1};
 
 inline constexpr auto break_group_text = joined(replace_function, clock_function, name_constants,
                                                 limit_function, member_functions, stand_in_function, R"lua(
-local spares_others = ARGV[5] == '1'
+local spares_others = kind == '1'
 if redis.call('type', KEYS[1]).ok ~= 'zset' then return -1 end
 local holders, members = open_group(KEYS[1]), {}
 for member in seen:gmatch('[^\n]+') do
@@ -131,6 +133,6 @@ return math.floor(longest)
 )lua");
 
 /// The same for a group that still has one of the members. If others are to stay, each of the members gets a mark.
-inline constexpr Script break_group{break_group_text, "227bcf8d0d3d9d4f552f302f7d311dcbef491622", 1};
+inline constexpr Script break_group{break_group_text, "d5c72633bc40e52785526d25ce7bbb71b9d04af0", 1};
 
 }  // namespace kunci::scripts

@@ -1,4 +1,5 @@
 #include <kunci/fencing_token.hpp>
+#include <kunci/scripts/admin_scripts.hpp>
 #include <kunci/scripts/fencing_scripts.hpp>
 #include <kunci/scripts/holders_script.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
@@ -62,7 +63,11 @@ TEST_P(EveryScript, states_its_contract_in_its_first_comment) {
 
 TEST_P(EveryScript, names_its_arguments_before_its_first_function) {
     const auto text = GetParam().text;
-    EXPECT_LT(text.rfind("ARGV["), text.find("function"));
+    if (text.find("\n-- ARGV: none\n") != std::string_view::npos) {
+        EXPECT_EQ(text.find("ARGV["), std::string_view::npos);
+    } else {
+        EXPECT_LT(text.rfind("ARGV["), text.find("function"));
+    }
 }
 
 TEST_P(EveryScript, is_called_by_digest_first_and_by_text_after_that) {
@@ -84,6 +89,8 @@ INSTANTIATE_TEST_SUITE_P(Scripts, EveryScript,
                                          kunci::scripts::fenced_set, kunci::scripts::queue_up,
                                          kunci::scripts::hand_over, kunci::scripts::shared_claim,
                                          kunci::scripts::shared_refresh, kunci::scripts::shared_release,
-                                         kunci::scripts::shared_queue_up, kunci::scripts::holders));
+                                         kunci::scripts::shared_queue_up, kunci::scripts::holders,
+                                         kunci::scripts::tenure_of_rest, kunci::scripts::tenure_of_group,
+                                         kunci::scripts::break_string, kunci::scripts::break_group));
 
 }  // namespace
