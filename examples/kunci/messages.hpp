@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/adapters/hiredis/url_parameters.hpp>
+#include <kunci/adapters/hiredis/url_text.hpp>
 #include <kunci/detail/printable.hpp>
 
 #include <fcntl.h>
@@ -9,7 +11,6 @@
 #include <algorithm>
 #include <cctype>
 #include <cstddef>
-#include <initializer_list>
 #include <span>
 #include <string>
 #include <string_view>
@@ -17,22 +18,27 @@
 
 namespace kunci::command {
 
+/// True if `text` ends with one of `names`, compared as the readers of connection strings do. `is_flag` selects the names
+/// that begin with '-', or the others.
+[[nodiscard]] inline bool ends_with_name(std::string_view text, std::string_view names, bool is_flag) {
+    constexpr std::size_t longest_name = 16;
+    text = text.substr(0, text.find_last_not_of(" \t\r\n'\"") + 1);
+    for (std::size_t size = 1; size <= (std::min)(text.size(), longest_name); ++size) {
+        const std::string_view end = text.substr(text.size() - size);
+        if (end.starts_with('-') == is_flag && detail::is_among(end, names)) return true;
+    }
+    return false;
+}
+
 /// Returns the position of the first value that a connection string gives as a password by name, or the size of `text`.
 [[nodiscard]] inline std::size_t start_of_named_password(std::string_view text) {
+    // A string with one of the further names is refused, but is in the list of processes until then.
+    const std::string names = std::string{detail::names_of_password} + "pwd token ";
     const std::size_t cli = text.find("-cli");
-    std::string name;  // what stands before `at`, as the readers of connection strings compare it
     for (std::size_t at = 0; at < text.size(); ++at) {
-        const auto byte = static_cast<unsigned char>(text[at]);
-        const auto follows = [&name](std::initializer_list<std::string_view> names) {
-            return std::ranges::any_of(names,
-                                       [&name](std::string_view each) { return name.ends_with(each); });
-        };
-        if ((byte == '=' || byte == '[') && follows({"password", "pass", "pwd", "auth", "token"}))
-            return at + 1;
-        const bool is_blank = std::isspace(byte) != 0;
-        if (is_blank && at > cli && follows({"-a", "--pass"})) return at + 1;
-        if (!is_blank && byte != '_' && byte != '\'' && byte != '"')
-            name += static_cast<char>(std::tolower(byte));
+        const bool ends_flag = at > cli && std::isspace(static_cast<unsigned char>(text[at])) != 0;
+        const bool ends_name = ends_flag || text[at] == '=' || text[at] == '[';
+        if (ends_name && ends_with_name(text.substr(0, at), names, ends_flag)) return at + 1;
     }
     return text.size();
 }

@@ -144,6 +144,15 @@ struct UrlPieces {
            foreign_parameter(trimmed(start.substr(comma + 1))).part != UrlPart::unknown;
 }
 
+/// True if what looks like a comment on `line` may be the rest of a password in that form, with options behind it.
+[[nodiscard, gnu::cold]] inline bool has_dotnet_options_in_comment(std::string_view line) {
+    const std::string_view value = line.substr(0, start_of_comment(line));
+    std::string_view last_option = value.substr(value.rfind(',') + 1);
+    return !trimmed(value).starts_with('#') && !has_text(value, "://") &&
+           foreign_parameter(trimmed(take_field(last_option, "="))).part == UrlPart::password &&
+           has_text(line.substr(value.size()), "=");
+}
+
 [[gnu::cold]] inline void read_dotnet_string(std::string_view text, UrlBuilder& builder) {
     std::string_view hosts = text.substr(0, text.rfind(',', text.find('=')));
     for (text.remove_prefix(hosts.size() + 1); !text.empty();) {
@@ -233,6 +242,23 @@ struct UrlPieces {
     const bool is_url = has_text(value, "://") || is_dotnet_string(value);
     if (!is_url || needs_shell || has_any_of(value, "\r\n") || is_cli_line(value)) return text;
     return unquoted(value);
+}
+
+/// Returns `saved` without its comments. Throws `std::invalid_argument` if it cannot be read as text with URLs.
+[[nodiscard, gnu::cold]] inline std::string url_text_in(std::string_view saved) {
+    if (saved.find('\0') != std::string_view::npos)
+        refuse_url("contains a NUL byte; save it as UTF-8, not UTF-16");
+    for (std::string_view rest = saved; !rest.empty();) {
+        // Those options would be lost, and TLS with them.
+        if (has_dotnet_options_in_comment(take_field(rest, "\r\n")))
+            refuse_url(
+                "has a '=' behind ' #'; give a comment its own line, or write a URL, with %20%23 in its "
+                "password");
+    }
+    std::string text = uncommented(saved);
+    if (start_of_comment(text) != std::string::npos)
+        refuse_url("has an '@' behind ' #'; give a comment its own line, or write %20%23 in a password");
+    return text;
 }
 
 struct UrlForm {

@@ -31,6 +31,8 @@ struct ForeignParameters {
     std::string_view advice = {};  ///< It must hold for any URL, whatever its TLS and db.
 };
 
+inline constexpr std::string_view names_of_password = " password pass auth -a --pass ";
+
 inline constexpr std::array foreign_parameters{
     ForeignParameters{
         " protocol resp decoderesponses encoding encodingerrors clientname connectionname family "
@@ -44,7 +46,7 @@ inline constexpr std::array foreign_parameters{
     ForeignParameters{" addr ", UrlPart::unknown,
                       "list the hosts with commas, and add +cluster or +sentinel to the scheme"},
     ForeignParameters{" user username --user ", UrlPart::user, "write user:PASSWORD@ before the host"},
-    ForeignParameters{" password pass auth -a --pass ", UrlPart::password,
+    ForeignParameters{names_of_password, UrlPart::password,
                       "write :PASSWORD@ before the host, with percent escapes"},
     ForeignParameters{" db database defaultdatabase dbindex virtualhost -n ", UrlPart::db, "call it db"},
     ForeignParameters{" ssl tls usessl usetls secure scheme --tls ", UrlPart::tls,

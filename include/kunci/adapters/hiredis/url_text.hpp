@@ -1,7 +1,5 @@
 #pragma once
 
-#include <kunci/detail/saved_text.hpp>
-
 #include <cctype>
 #include <charconv>
 #include <cstddef>
@@ -76,26 +74,6 @@ namespace kunci::detail {
                               kept.find(c) != std::string_view::npos;
         text += is_plain ? std::string{c} : std::string{'%', digits[byte / 16U], digits[byte % 16U]};
     }
-    return text;
-}
-
-/// Returns `saved` without its comments. Throws `std::invalid_argument` if it cannot be read as text with URLs.
-[[nodiscard, gnu::cold]] inline std::string url_text_in(std::string_view saved) {
-    if (saved.find('\0') != std::string_view::npos)
-        refuse_url("contains a NUL byte; save it as UTF-8, not UTF-16");
-    // In Azure's form, the options behind such a '#' would be lost, and TLS with them.
-    for (std::string_view rest = saved; !rest.empty();) {
-        const std::string_view line = take_field(rest, "\r\n");
-        const std::string_view value = line.substr(0, start_of_comment(line));
-        if (has_text(value, "assword=") && !has_text(value, "://") && !trimmed(value).starts_with('#') &&
-            has_text(line.substr(value.size()), "="))
-            refuse_url(
-                "has a '=' behind ' #'; give a comment its own line, or write a URL, with %20%23 in its "
-                "password");
-    }
-    std::string text = uncommented(saved);
-    if (start_of_comment(text) != std::string::npos)
-        refuse_url("has an '@' behind ' #'; give a comment its own line, or write %20%23 in a password");
     return text;
 }
 
