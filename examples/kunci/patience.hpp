@@ -92,11 +92,11 @@ class Patience {
         }
     }
 
-    /// Returns the result of `read`, which is repeated while it fails for silence. `why_failed(result)` returns the
+    /// Like `repeat`, for a `read` that may also tell of silence in its result. `why_failed(result)` returns the
     /// messages of a read that has failed, and an empty string for any other.
     auto reread(const auto& read, const auto& why_failed) const {
         while (true) {
-            auto result = read();
+            auto result = repeat(read);
             if (!tells_of_silence(why_failed(result)) || !tries_again()) return result;
         }
     }

@@ -70,9 +70,8 @@ struct Entry {
             found.locks, [&](const LockStatus& each) { return servers.lack_quorum(each.errors); });
         return unread != found.locks.end() ? text_of(reason_among(unread->errors, servers.size())) : "";
     };
-    const Patience patience{options.servers.patience};
-    return patience.reread([&] { return patience.repeat([&] { return servers.admin().select(selection); }); },
-                           why_failed);
+    return Patience{options.servers.patience}.reread([&] { return servers.admin().select(selection); },
+                                                     why_failed);
 }
 
 /// Says why a selection that has found nothing may not mean what the user thinks.
