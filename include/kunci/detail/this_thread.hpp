@@ -20,7 +20,8 @@ using ThreadId = std::uint64_t;
     return split_mix(address) / 2 + ++count;
 }
 
-[[nodiscard]] inline ThreadId this_thread() noexcept {
+/// Exported, so that a thread has one id in all shared libraries of a program.
+[[nodiscard, gnu::visibility("default")]] inline ThreadId this_thread() noexcept {
     if (const Scheduler* const scheduler = Scheduler::current()) [[unlikely]]
         return scheduler->running();
     static constinit thread_local ThreadId own = 0;
