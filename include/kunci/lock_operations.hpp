@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/clock.hpp>
 #include <kunci/detail/nested.hpp>
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/engine/interface/several_keys.hpp>
@@ -48,7 +49,7 @@ namespace kunci {
 /// Locks are not reentrant: a second acquire of a held key is refused, even in the same thread. Inside
 /// `with_lock()` or `run_as_leader()`, a wait for that lock without a limit fails at once with `Errc::would_deadlock`.
 /// That does not hold for work that takes the guard, since another thread could then release it, nor for a shared lock
-/// inside another.
+/// inside another. For a lock that a thread may take again, see `RecursiveMutex` in recursive_mutex.hpp.
 ///
 /// Thread-safe: one object serves all threads and all keys.
 class LockOperations {
@@ -337,7 +338,14 @@ class LockOperations {
     void validate(std::string_view key, const LockOptions& options) const { engine_->validate(key, options); }
 
     /// Returns the current time on the client's clock, for comparison with `valid_until()`.
-    [[nodiscard]] TimePoint now() const { return engine_->clock().now(); }
+    [[nodiscard]] TimePoint now() const { return clock().now(); }
+
+    /// Returns the client's clock. Code that sleeps on it follows a `testing::ManualClock` in tests.
+    [[nodiscard]] Clock& clock() const { return engine_->clock(); }
+
+    /// Returns a value that stands for this client, and follows it through moves. Compare two with `owner_before()`. No
+    /// later client gets an equal value, as it might get an equal address. The value of a moved-from client is empty.
+    [[nodiscard]] std::weak_ptr<const void> identity() const noexcept { return engine_; }
 
   protected:
     /// \private
@@ -408,10 +416,10 @@ class LockOperations {
             if constexpr (!detail::takes_guard<Work, Guard>) pin.emplace(guard->tenures());
             if (guard->held()) {  // a slow observer may have used up the lease
                 if constexpr (std::is_void_v<Value>) {
-                    detail::call_work(work, stop, *guard);
+                    detail::call_work(work, stop.token(), *guard);
                     outcome = true;
                 } else {
-                    outcome.emplace(detail::call_work(work, stop, *guard));
+                    outcome.emplace(detail::call_work(work, stop.token(), *guard));
                 }
             }
         } catch (...) {

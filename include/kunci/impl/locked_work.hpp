@@ -8,7 +8,7 @@
 #include <type_traits>
 #include <utility>
 
-// How the blocking client calls the work of `with_lock` and `run_as_leader`.
+// How the blocking client calls the work of `with_lock`, `run_as_leader` and `run_every`.
 
 namespace kunci::detail {
 
@@ -35,15 +35,11 @@ class WorkStop {
     const std::stop_callback<Stop> on_cancel_;
 };
 
-/// Passes what `work` takes of the token and the guard.
-template <typename Work, typename Guard>
-auto call_work(Work& work, const WorkStop& stop, Guard& guard) {
-    if constexpr (std::is_invocable_v<Work&, std::stop_token, Guard&>) {
-        return work(stop.token(), guard);
-    } else if constexpr (std::is_invocable_v<Work&, std::stop_token>) {
-        return work(stop.token());
-    } else if constexpr (std::is_invocable_v<Work&, Guard&>) {
-        return work(guard);
+/// Passes the token if `work` takes it.
+template <typename Work>
+auto call_work(Work& work, const std::stop_token& stop) {
+    if constexpr (std::is_invocable_v<Work&, std::stop_token>) {
+        return work(std::stop_token{stop});
     } else if constexpr (std::is_invocable_v<Work&>) {
         return work();
     } else {
@@ -53,16 +49,27 @@ auto call_work(Work& work, const WorkStop& stop, Guard& guard) {
     }
 }
 
-/// Whether `call_work` passes the guard.
+/// Whether `work` takes the guard.
 template <typename Work, typename Guard>
 inline constexpr bool takes_guard =
     std::disjunction_v<std::is_invocable<Work&, std::stop_token, Guard&>,
                        std::conjunction<std::negation<std::is_invocable<Work&, std::stop_token>>,
                                         std::is_invocable<Work&, Guard&>>>;
 
+/// Passes what `work` takes of the token and the guard.
 template <typename Work, typename Guard>
-using WorkValue =
-    decltype(call_work(std::declval<Work&>(), std::declval<WorkStop&>(), std::declval<Guard&>()));
+auto call_work(Work& work, const std::stop_token& stop, Guard& guard) {
+    if constexpr (!takes_guard<Work, Guard>) {
+        return call_work(work, stop);
+    } else if constexpr (std::is_invocable_v<Work&, std::stop_token, Guard&>) {
+        return work(std::stop_token{stop}, guard);
+    } else {
+        return work(guard);
+    }
+}
+
+template <typename Work, typename Guard>
+using WorkValue = decltype(call_work(std::declval<Work&>(), std::stop_token{}, std::declval<Guard&>()));
 
 /// Whether the work has run, with its value if it has one.
 template <typename Value>

@@ -145,7 +145,7 @@ class Engine {
     virtual void validate(std::string_view key, const LockOptions& options) const = 0;
     [[nodiscard]] virtual std::string_view key_prefix() const = 0;
     [[nodiscard]] virtual Duration operation_timeout() const = 0;
-    [[nodiscard]] virtual const Clock& clock() const = 0;
+    [[nodiscard]] virtual Clock& clock() const = 0;
     virtual void await_callbacks() = 0;
 
   protected:

@@ -44,6 +44,8 @@ class ThreadClient final : public tasks::Client, tasks::WatchedNodes::Listener {
         return {*nodes, clock_, stop};
     }
 
+    [[nodiscard]] Clock& clock_to_sleep_on() const { return clock_; }
+
     void notify(const Event& event) noexcept override {
         nodes->notify_server_events();
         tasks::notify(options.observer, event);

@@ -111,7 +111,7 @@ class LockEngine final : public Engine {
 
     std::string_view key_prefix() const override { return client_->options.key_prefix; }
     Duration operation_timeout() const override { return client_->options.operation_timeout; }
-    const Clock& clock() const override { return client_->clock; }
+    Clock& clock() const override { return client_->clock_to_sleep_on(); }
     void await_callbacks() override { client_->await_callbacks(); }
 
   private:

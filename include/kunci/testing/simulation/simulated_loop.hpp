@@ -100,7 +100,7 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
     }
     std::string_view key_prefix() const override { return key_prefix_; }
     Duration operation_timeout() const override { return operation_timeout_; }
-    const Clock& clock() const override { return clock_; }
+    Clock& clock() const override { return clock_; }
     void await_callbacks() override {}
 
   private:
