@@ -1,8 +1,10 @@
 #pragma once
 
 #include <kunci/clock.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/is_locked.hpp>
+#include <kunci/detail/this_thread.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -63,7 +65,8 @@ class ManualClock final : public Clock {
     /// false if that takes longer than `patience`, in real time.
     ///
     /// It does not wait for the application's code: for a thread that is about to ask for a lock, or for the
-    /// stop callbacks and events of guards.
+    /// stop callbacks and events of guards. The exception is the work of `run_every()`, which must return or sleep on
+    /// this clock.
     [[nodiscard]] bool await_idle(TimeSpan patience = usual_patience) const {
         std::unique_lock lock{shared_->mutex};
         return await(lock, patience, [&] { return is_idle(); });
@@ -71,15 +74,13 @@ class ManualClock final : public Clock {
 
     /// Like `await_idle()`, but also waits until at least `count` calls wait for the lock `key`. Their
     /// `wait_timeout` has begun by then. `key` is what the calls have passed, without the prefix. The calls of all
-    /// blocking clients of this clock count, also those that wait for a server that is down.
+    /// blocking clients of this clock count, also those that wait for a server that is down. So does a call of
+    /// `run_every()` that waits for its next run.
     [[nodiscard]] bool await_waiters(std::string_view key, std::size_t count = 1,
                                      TimeSpan patience = usual_patience) const {
         if (key.empty()) throw std::invalid_argument("kunci: await_waiters needs the key of a lock");
         std::unique_lock lock{shared_->mutex};
-        return await(lock, patience, [&] {
-            return std::cmp_greater_equal(std::ranges::count(shared_->threads, key, &Tracked::key), count) &&
-                   is_idle();
-        });
+        return await(lock, patience, [&] { return waiters_for(key) >= count && is_idle(); });
     }
 
     /// Makes the thread known to `await_idle()` and `await_waiters()`. The locks call this.
@@ -92,7 +93,7 @@ class ManualClock final : public Clock {
         {
             const std::lock_guard lock{shared_->mutex};
             if (now() >= until) return;
-            sleepers_.push_back({&wakeup, until});
+            sleepers_.push_back({&wakeup, until, kunci::detail::this_thread()});
             shared_->changed.notify_all();
         }
         // `wakeup` remembers a signal that arrives before await() blocks.
@@ -134,6 +135,7 @@ class ManualClock final : public Clock {
     struct Sleeper {
         Wakeup* wakeup;
         TimePoint until;
+        kunci::detail::ThreadId thread;
     };
     struct Tracked;
     // A thread that destroys its own client may outlive the clock, so it shares these.
@@ -159,6 +161,8 @@ class ManualClock final : public Clock {
         const std::shared_ptr<Shared> shared;
         const Wakeup* const wakeup;  // only compared, because it may end first
         const std::string key;
+        // 0 for a thread in the background, which is tracked by the thread that starts it.
+        const kunci::detail::ThreadId caller = key.empty() ? 0 : kunci::detail::this_thread();
     };
 
     static constexpr std::chrono::seconds usual_patience{10};
@@ -181,9 +185,23 @@ class ManualClock final : public Clock {
     [[nodiscard]] bool is_idle() const {
         KUNCI_ASSERT(kunci::detail::is_locked(shared_->mutex));
         return std::ranges::all_of(shared_->threads, [&](const Tracked* thread) {
-            const auto sleeper = std::ranges::find(sleepers_, thread->wakeup, &Sleeper::wakeup);
+            // A call may contain another, as that of a mutex contains the client's. Both are idle if the inner sleeps.
+            const auto sleeper = std::ranges::find_if(sleepers_, [&](const Sleeper& each) {
+                return thread->wakeup != nullptr &&
+                       (each.wakeup == thread->wakeup || each.thread == thread->caller);
+            });
             return sleeper != sleepers_.end() && !sleeper->wakeup->pending();
         });
+    }
+
+    // Counts each thread once. REQUIRES: the mutex is held.
+    [[nodiscard]] std::size_t waiters_for(std::string_view key) const {
+        std::vector<kunci::detail::ThreadId> callers;
+        for (const Tracked* each : shared_->threads) {
+            if (each->key == key && !kunci::detail::algo::contains(callers, each->caller))
+                callers.push_back(each->caller);
+        }
+        return callers.size();
     }
 
     // REQUIRES: the mutex is held. That keeps the sleepers' Wakeup objects alive.
