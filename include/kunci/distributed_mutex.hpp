@@ -4,6 +4,7 @@
 #include <kunci/detail/this_thread.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/impl/lock_rounds.hpp>
+#include <kunci/impl/mutex_options.hpp>
 #include <kunci/lock_guard.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_operations.hpp>
@@ -80,7 +81,7 @@ class DistributedMutex {
     /// Throws `std::invalid_argument` if the options have `shared` or a `limit` above 1, which `lock()` would ignore.
     /// Call it at the start if the options come from elsewhere, and the mutex is only ever locked exclusively.
     void validate_exclusive() const {
-        if (!options_.shared && options_.limit.value_or(1) == 1) return;
+        if (detail::is_exclusive(options_)) return;
         throw std::invalid_argument("kunci: lock() of the mutex " + detail::printable(key_) +
                                     " is exclusive, and ignores shared and limit; use std::shared_lock");
     }
@@ -104,8 +105,8 @@ class DistributedMutex {
     /// Like `try_lock()`, but waits until `limit`. The clock of `limit` is read only once, at the start.
     template <typename ClockType, typename D>
     [[nodiscard]] bool try_lock_until(const std::chrono::time_point<ClockType, D>& limit) {
-        const auto now = ClockType::now();
-        return limit > now ? try_lock_for(limit - now) : try_lock();
+        const TimeSpan wait = detail::wait_until(limit);
+        return wait > TimeSpan{} ? try_lock_for(wait.value()) : try_lock();
     }
 
     /// Releases the lock that this thread acquired. Never throws: a release that fails is reported to the
@@ -130,8 +131,8 @@ class DistributedMutex {
     /// Like `try_lock_until()`, but as a reader.
     template <typename ClockType, typename D>
     [[nodiscard]] bool try_lock_shared_until(const std::chrono::time_point<ClockType, D>& limit) {
-        const auto now = ClockType::now();
-        return limit > now ? try_lock_shared_for(limit - now) : try_lock_shared();
+        const TimeSpan wait = detail::wait_until(limit);
+        return wait > TimeSpan{} ? try_lock_shared_for(wait.value()) : try_lock_shared();
     }
 
     /// Like `unlock()`, but as a reader. If another thread calls it, the mutex cannot know which tenure is meant.
@@ -185,8 +186,7 @@ class DistributedMutex {
     }
 
     void lock_as(Mode mode) {
-        const bool has_limit = options_.wait_timeout != TimeSpan{};
-        const LockOptions options = options_of(mode, has_limit ? options_.wait_timeout : (TimeSpan::max)());
+        const LockOptions options = options_of(mode, detail::wait_of_mutex(options_));
         Rounds rounds{clock_};
         rounds.note_wait(this);
         if (type_ == MutexType::error_checking) refuse_own_lock(options);
@@ -359,7 +359,7 @@ class DistributedMutex {
     }
 
     LockOperations& locks_;
-    const Clock& clock_ = locks_.engine_->clock();
+    const Clock& clock_ = locks_.clock();
     const std::string key_;
     const LockOptions options_;
     const MutexType type_;
