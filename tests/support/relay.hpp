@@ -244,9 +244,9 @@ class Relay {
             // One instant for both: a message that falls due between two readings of the clock would wake nobody.
             const auto now = Clock::now();
             std::vector<pollfd> interests = interests_at(now);
-            const int timeout = time_to_next(now);
+            const timespec timeout = time_to_next(now);
             lock.unlock();
-            ::poll(interests.data(), interests.size(), timeout);
+            ::ppoll(interests.data(), interests.size(), &timeout, nullptr);
             lock.lock();
             std::uint64_t ignored = 0;
             [[maybe_unused]] const auto got = ::read(wake_, &ignored, sizeof ignored);
@@ -277,20 +277,17 @@ class Relay {
         if (at && *at <= now) interests.push_back({lane.sink(), POLLOUT, 0});
     }
 
-    /// For poll(), in milliseconds.
-    [[nodiscard]] int time_to_next(Clock::time_point now) const {
-        constexpr std::chrono::milliseconds longest{1000};
-        auto left = longest;
+    /// Not in whole milliseconds, or a delay of 1 ms would last for up to 2 ms on a busy relay.
+    [[nodiscard]] timespec time_to_next(Clock::time_point now) const {
+        std::chrono::nanoseconds left = std::chrono::milliseconds{999};
         const auto consider = [&](std::optional<Clock::time_point> at) {
-            if (at && *at > now) {
-                left = std::min(left, std::chrono::ceil<std::chrono::milliseconds>(*at - now));
-            }
+            if (at && *at > now) left = std::min<std::chrono::nanoseconds>(left, *at - now);
         };
         for (const auto& link : links_) {
             if (!link.held) consider(link.to_server.next_write(to_server_));
             consider(link.to_client.next_write(to_client_));
         }
-        return static_cast<int>(left.count());
+        return {.tv_sec = 0, .tv_nsec = left.count()};
     }
 
     void welcome() {
