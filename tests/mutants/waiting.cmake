@@ -123,3 +123,10 @@ mutant(refreshes_awaited_in_turn "many keys end as quickly as one" ORACLE destru
     WORLD --scenarios --seed 1415)
 change(engine/threads/keeper.hpp "stop_refreshes(false);" "stop_refreshes(MUTANT);")
 change(engine/threads/keeper.hpp "for (const auto& each : locks) static_cast<void>(" "if (!MUTANT) ORIGINAL")
+
+mutant(batch_that_outlasts_its_loss "no thread enters after a loss" ORACLE entry_after_loss WITHIN 30 DRIVER blocking
+    WORLD --batches --threads 4)
+change(batch_mutex.hpp "!batch_.tenure->held()" "(!MUTANT && ORIGINAL)")
+
+mutant(batch_that_never_closes "a batch is bounded" ORACLE served WITHIN 30 DRIVER blocking WORLD --batches --threads 4)
+change(batch_mutex.hpp "batch_time_{batch_time.value()}" "batch_time_{MUTANT ? Duration::max() : batch_time.value()}")

@@ -69,6 +69,9 @@ add_simulation(event_loop_kinds_on_three_servers 500 --event-loop --kinds --serv
 add_simulation(lock_delay 300 --lock-delay --kinds --long-holds --servers 1)
 add_simulation(event_loop_lock_delay_on_three_servers 300 --event-loop --lock-delay --servers 3)
 
+add_simulation(batches 500 --batches --servers 1 --threads 4)
+add_simulation(batches_on_three_servers 250 --batches --servers 3 --threads 4)
+
 # In parts, so that they run side by side. In CI they take about a minute together.
 foreach(part 1 2 3 4)
     add_simulation(scenarios_${part} 500 --scenarios --seed ${part}000)

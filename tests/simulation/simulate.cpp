@@ -1,6 +1,7 @@
 // Simulates locks in many worlds, and tells which rule does not hold in one of them. See --help.
 #include <kunci/testing/simulation.hpp>
 
+#include "simulation/batches.hpp"
 #include "simulation/burst.hpp"
 #include "simulation/guards.hpp"
 #include "simulation/ledger.hpp"
@@ -42,8 +43,8 @@ constexpr std::string_view usage =
     R"(usage: kunci_simulate [--servers N] [--clients N] [--threads N] [--seed N] [--schedules N | --seconds N]
                       [--storm] [--plain] [--far] [--long-holds] [--moving-names | --failovers | --wipes]
                       [--event-loop] [--own-refresher] [--kinds] [--lock-delay] [--default-ttl] [--no-heartbeat]
-                      [--burst | --guards | --ledger | --lone-caller | --scenarios [--simplest] | --sharers |
-                       --survival | --turns | --unequal | --upkeep]
+                      [--batches | --burst | --guards | --ledger | --lone-caller | --scenarios [--simplest] |
+                       --sharers | --survival | --turns | --unequal | --upkeep]
                       [--trace | --digest | --brief]
 
 Simulates clients that contend for a lock while much goes wrong, one schedule for each seed from N on (1), and looks after
@@ -72,6 +73,7 @@ test that shows the same; and exits with 1. If an assertion fails, prints that c
 --brief      prints only the seed and the rule that does not hold
 
 Other workloads, with further rules:
+--batches    the threads of a client share a BatchMutex, beside one client that takes guards
 --burst      one client has thousands of locks on a server that takes its time, and nothing goes wrong
 --guards     each client has guards of many ages and ttls, and servers lose all their keys
 --ledger     holders add to a value in a fenced store, and some are paused between read and write
@@ -195,6 +197,7 @@ std::vector<Option> options_of_world(Settings& settings) {
             {"--event-loop", [&](auto) { world.event_loop = true; }},
             {"--kinds", [&](auto) { settings.mixes_kinds = true; }},
             {"--lock-delay", [&](auto) { world.lock.lock_delay = std::chrono::seconds{1}; }},
+            {"--batches", [&](auto) { settings.simulate = simulate_other<Batches>; }},
             {"--burst", [&](auto) { settings.simulate = simulate_other<Burst>; }},
             {"--guards", [&](auto) { settings.simulate = simulate_other<Guards>; }},
             {"--ledger", [&](auto) { settings.simulate = simulate_other<Ledger>; }},

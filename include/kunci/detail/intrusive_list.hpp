@@ -36,6 +36,10 @@ class IntrusiveList {
         KUNCI_ASSERT(!empty());
         return static_cast<T&>(*end_.next_);
     }
+    [[nodiscard]] T& back() const noexcept {
+        KUNCI_ASSERT(!empty());
+        return static_cast<T&>(*end_.before_);
+    }
 
     void push_back(ListLink& item) noexcept {
         KUNCI_ASSERT(!item.is_listed());
