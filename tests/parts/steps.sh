@@ -34,7 +34,7 @@ by_labels pages gcc "$computing" 'pages sources' kunci_command kunci_print_scrip
 by_labels stories gcc "$waiting" 'simulation own_refresher fencing_search' \
     kunci_{simulation,own_refresher}_tests kunci_fencing_search
 by_labels headers gcc "$computing" 'static compile_fail systems' \
-    kunci_{headers_alone,static_tests,odr,core_alone,plugin_host,destructors,portable_tests,ignored_advice}
+    kunci_{headers_alone,static_tests,odr,core_alone,plugin_host,nesting_host,destructors,portable_tests,ignored_advice}
 by_labels packages gcc "$computing" consumer kunci_command kunci_prebuilt
 by_labels examples gcc "$waiting" 'example usage' examples/all kunci_usage
 by_labels benchmarks gcc "$computing" benchmark kunci_benchmarks

@@ -69,6 +69,13 @@ kunci_needs(kunci_plugin_host KUNCI_PLUGIN kunci_plugin)
 target_link_libraries(kunci_plugin_host PRIVATE ${CMAKE_DL_LIBS})
 kunci_add_test(static.a_plugin_understands_errors LABEL static COMMAND kunci_plugin_host)
 
+add_library(kunci_nesting_library SHARED odr/nesting_library.cpp)
+target_link_libraries(kunci_nesting_library PRIVATE kunci::kunci kunci_dev_settings)
+set_target_properties(kunci_nesting_library PROPERTIES CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
+kunci_add_program(kunci_nesting_host 20 odr/nesting_host.cpp)
+target_link_libraries(kunci_nesting_host PRIVATE kunci_nesting_library)
+kunci_add_test(static.a_shared_library_nests_a_recursive_mutex LABEL static COMMAND kunci_nesting_host)
+
 kunci_add_test(static.weight LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/weight_test.sh" "${CMAKE_CXX_COMPILER}" "${PROJECT_SOURCE_DIR}/include")
 
