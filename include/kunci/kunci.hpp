@@ -24,6 +24,9 @@
 /// | testing.hpp  | test code that takes locks, with a model Redis and a manual clock (kunci::testing) |
 /// | src.hpp      | compile the engine once for a whole program                                        |
 ///
+/// No other header includes these three: batch_mutex.hpp for kunci::BatchMutex, recursive_mutex.hpp for
+/// kunci::RecursiveMutex, and run_every.hpp for kunci::run_every().
+///
 /// ### Macros
 ///
 /// | Macro                 | Meaning                                                                      |

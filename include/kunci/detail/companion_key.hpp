@@ -86,6 +86,10 @@ using CompanionKey = SmallBytes<96>;
     return companion;
 }
 
+/// Behind the key of a job of `run_every`, this names the key that exists until the next run is due. It has the library's
+/// name in it, because it lies among the names of users' locks.
+inline constexpr std::string_view next_run_suffix = "@kunci-next-run";
+
 /// Returns the key that stores the last fencing token of a lock.
 [[nodiscard]] inline CompanionKey fencing_counter(std::string_view lock_key) {
     return companion_key("fence:", lock_key);

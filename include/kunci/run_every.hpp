@@ -1,0 +1,58 @@
+#pragma once
+
+#include <kunci/impl/locked_work.hpp>
+#include <kunci/impl/periodic_job.hpp>
+#include <kunci/lock_guard.hpp>
+#include <kunci/lock_operations.hpp>
+#include <kunci/lock_options.hpp>
+#include <kunci/time.hpp>
+
+#include <stop_token>
+#include <string_view>
+#include <type_traits>
+
+namespace kunci {
+
+// Not in `kunci` itself, where argument-dependent lookup would let it compete with a program's own function.
+namespace periodic {
+
+/// Runs a periodic job on one of the processes that make this call, until `LockOptions::cancel` stops.
+///
+///     kunci::run_every(locks, "digest", 1h, {.cancel = shutdown}, [&](std::stop_token stop) { send_digest(stop); });
+///
+/// `work` runs on this thread, under the lock `key`, so runs never overlap. It may take a `std::stop_token`, a
+/// `const LockGuard&`, or both in this order. The token stops at a loss of the lock, and when `cancel` stops.
+///
+/// Runs begin at least `period` apart by the server's clock, also across crashes and deploys. The first run is at once,
+/// and missed runs are not made up. A run counts once it has begun: a crash, a loss or an exception does not repeat it.
+/// This is an interval and no calendar, so each run comes a little later in the day.
+///
+/// The call waits without a limit, whatever `LockOptions::wait_timeout` says, and so outlasts an outage. It throws what
+/// `LockOperations::run_as_leader()` throws: an exception of `work`, and an `Error` that waiting cannot cure. It throws
+/// `std::invalid_argument` if the key or an option is invalid, for `shared` or a `limit` above 1, and for a `period` that
+/// is not from 10 ms to 100 years.
+template <typename Work>
+void run_every(LockOperations& locks, std::string_view key, TimeSpan period, const LockOptions& options,
+               Work&& work) {
+    static_assert(!detail::Awaitable<detail::WorkValue<Work, const LockGuard>>,
+                  "kunci: run_every would not await this coroutine");
+    detail::PeriodicJob job{locks, key, period, options};
+    while (job.sleep_until_due()) {
+        if constexpr (detail::takes_guard<Work, const LockGuard>) {
+            locks.run_as_leader(key, options, [&](const std::stop_token& stop, const LockGuard& guard) {
+                if (job.begin_run(stop)) static_cast<void>(detail::call_work(work, stop, guard));
+            });
+        } else {
+            // Without the guard, run_as_leader can tell if the work waits for the job's own lock.
+            locks.run_as_leader(key, options, [&](const std::stop_token& stop) {
+                if (job.begin_run(stop)) static_cast<void>(detail::call_work(work, stop));
+            });
+        }
+    }
+}
+
+}  // namespace periodic
+
+using namespace periodic;
+
+}  // namespace kunci

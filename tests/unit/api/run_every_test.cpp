@@ -1,0 +1,199 @@
+#include <kunci/run_every.hpp>
+
+#include "support/mentions.hpp"
+#include "support/model_bench.hpp"
+#include "support/thrown_by.hpp"
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <deque>
+#include <functional>
+#include <mutex>
+#include <stdexcept>
+#include <stop_token>
+#include <string_view>
+#include <thread>
+#include <utility>
+#include <vector>
+
+namespace kunci::test::periodic_jobs {
+
+using namespace std::chrono_literals;
+using Minutes = std::vector<long>;
+
+constexpr const char* record = "lock:job@kunci-next-run";
+
+class RunEvery : public ::testing::Test {
+  protected:
+    using Work = std::function<void(const std::stop_token&)>;
+
+    /// Starts an instance of an hourly job, and returns when it sleeps.
+    void start(
+        LockOperations& locks, Work work = [](const std::stop_token&) {}) {
+        instances_.emplace_back([this, &locks, work = std::move(work)](const std::stop_token& shutdown) {
+            run_every(locks, "job", 1h, {.retry_interval = 5s, .cancel = shutdown},
+                      [&](const std::stop_token& stop) {
+                          note_run();
+                          work(stop);
+                      });
+        });
+        ASSERT_TRUE(bench_.clock.await_waiters("job", instances_.size()));
+    }
+
+    void note_run() {
+        const std::lock_guard lock{mutex_};
+        runs_.push_back(std::chrono::floor<std::chrono::minutes>(bench_.clock.now() - begin_).count());
+    }
+    /// The minute in which each run has begun.
+    [[nodiscard]] Minutes runs() const {
+        const std::lock_guard lock{mutex_};
+        return runs_;
+    }
+
+    void pass(TimeSpan time) { ASSERT_TRUE(bench_.clock.advance_in_steps(time)); }
+
+    void work_for(TimeSpan time, const std::stop_token& stop) {
+        Wakeup wakeup;
+        const std::stop_callback wake{stop, [&] { wakeup.signal(); }};
+        bench_.clock.sleep_until(wakeup, bench_.clock.now() + time.value());
+    }
+
+    ModelBench bench_;
+    const TimePoint begin_ = bench_.clock.now();
+    mutable std::mutex mutex_;
+    Minutes runs_;  // guarded by mutex_
+    std::deque<std::jthread> instances_;
+};
+
+TEST_F(RunEvery, runs_at_once_and_then_once_in_each_period_whenever_the_instances_have_started) {
+    start(bench_.locks);
+    pass(20min);
+    start(bench_.stranger);
+    pass(20min);
+    start(bench_.stranger);
+    pass(141min);
+    EXPECT_EQ(runs(), (Minutes{0, 60, 120, 180}));
+}
+
+TEST_F(RunEvery, holds_no_lock_between_two_runs_and_sends_one_command_a_minute) {
+    start(bench_.locks);
+    EXPECT_FALSE(bench_.exists("lock:job"));
+    EXPECT_EQ(bench_.pttl(record), 3'600'000);
+    bench_.server.clear_commands();
+    pass(59min + 30s);
+    EXPECT_EQ(bench_.server.command_count(), 59U);
+}
+
+TEST_F(RunEvery, keeps_its_period_through_a_deploy_and_makes_up_no_missed_run) {
+    start(bench_.locks);
+    pass(10min);
+    instances_.clear();
+    start(bench_.stranger);
+    pass(55min);
+    instances_.clear();
+    bench_.clock.advance(235min);
+    start(bench_.locks);
+    pass(59min);
+    EXPECT_EQ(runs(), (Minutes{0, 60, 300}));
+}
+
+TEST_F(RunEvery, counts_the_period_from_the_begin_of_a_run_and_never_overlaps_a_long_run) {
+    const auto first_is_long = [&](const std::stop_token& stop) {
+        work_for(runs().size() == 1 ? 70min : 1min, stop);
+    };
+    start(bench_.locks, first_is_long);
+    start(bench_.stranger, first_is_long);
+    pass(135min);
+    EXPECT_EQ(runs(), (Minutes{0, 70, 130}));
+}
+
+TEST_F(RunEvery, waits_for_another_holder_of_the_lock_of_the_job) {
+    const auto by_hand = bench_.stranger.acquire("job", {.ttl = 5min});
+    start(bench_.locks);
+    pass(6min);
+    EXPECT_EQ(runs(), Minutes{5});
+}
+
+TEST_F(RunEvery, stops_a_run_that_has_lost_its_lock_and_does_not_repeat_it) {
+    start(bench_.locks, [&](const std::stop_token& stop) {
+        if (runs().size() == 1) work_for(24h, stop);
+    });
+    bench_.server.command({"DEL", "lock:job"});
+    pass(11s);
+    ASSERT_TRUE(bench_.observer.await(Event::Kind::lost));
+    pass(61min);
+    EXPECT_EQ(runs(), (Minutes{0, 60}));
+}
+
+TEST_F(RunEvery, runs_within_a_minute_after_its_record_is_deleted) {
+    start(bench_.locks);
+    pass(10min + 30s);
+    bench_.server.command({"DEL", record});
+    pass(62min);
+    EXPECT_EQ(runs(), (Minutes{0, 11, 71}));
+}
+
+TEST_F(RunEvery, outlasts_an_outage_at_the_time_of_a_run) {
+    start(bench_.locks);
+    pass(59min);
+    bench_.faults.cut_link();
+    pass(3min + 10s);
+    bench_.faults.mend_link();
+    pass(1min);
+    EXPECT_EQ(runs(), (Minutes{0, 62}));
+}
+
+TEST_F(RunEvery, misses_no_run_if_the_write_of_its_record_fails) {
+    bench_.faults.delay(0s, {.command = "SET"});  // that of the job's lock
+    bench_.faults.reply(Reply::error("OOM command not allowed"), {.command = "SET"});
+    start(bench_.locks);
+    EXPECT_TRUE(bench_.faults.used_up());
+    EXPECT_EQ(runs(), Minutes{});
+    pass(2s);
+    EXPECT_EQ(runs(), Minutes{0});
+}
+
+TEST_F(RunEvery, throws_what_the_work_throws_and_counts_that_run) {
+    EXPECT_THROW(run_every(bench_.locks, "job", 1h, {}, [] { throw std::range_error{"work"}; }),
+                 std::range_error);
+    EXPECT_FALSE(bench_.exists("lock:job"));
+    start(bench_.locks);
+    pass(61min);
+    EXPECT_EQ(runs(), Minutes{60});
+}
+
+TEST_F(RunEvery, gives_the_work_its_guard_and_labels_the_record) {
+    std::stop_source shutdown;
+    run_every(bench_.locks, "job", 1h, {.fencing = true, .cancel = shutdown.get_token(), .label = "web-1"},
+              [&](const std::stop_token& stop, const LockGuard& guard) {
+                  EXPECT_TRUE(guard.held() && guard.fencing_token());
+                  shutdown.request_stop();
+                  EXPECT_TRUE(stop.stop_requested());
+              });
+    EXPECT_EQ(label_of(bench_.server.command({"GET", record}).text()), "web-1");
+    EXPECT_FALSE(bench_.exists("lock:job"));
+}
+
+TEST_F(RunEvery, tells_work_that_waits_for_the_lock_of_its_own_job) {
+    const auto wait = [&] { bench_.locks.with_lock("job", {.wait_timeout = TimeSpan::max()}, [] {}); };
+    EXPECT_EQ(thrown_by([&] { run_every(bench_.locks, "job", 1h, {}, wait); }).code(), Errc::would_deadlock);
+}
+
+TEST_F(RunEvery, sends_nothing_if_it_is_cancelled_or_an_argument_is_invalid) {
+    const auto refusal = [&](std::string_view key, TimeSpan period, const LockOptions& options) {
+        return words_of_refusal([&] { run_every(bench_.locks, key, period, options, [] {}); });
+    };
+    EXPECT_TRUE(mentions(refusal("job", 9ms, {}), "period"));
+    EXPECT_TRUE(mentions(refusal("job", TimeSpan::max(), {}), "period"));
+    EXPECT_TRUE(mentions(refusal("job", 1h, {.shared = true}), "must not overlap"));
+    EXPECT_TRUE(mentions(refusal("job", 1h, {.limit = 2}), "must not overlap"));
+    EXPECT_TRUE(mentions(refusal("job", 1h, {.ttl = 0s}), "ttl"));
+    EXPECT_TRUE(mentions(refusal("", 1h, {}), "empty"));
+    std::stop_source shutdown;
+    shutdown.request_stop();
+    EXPECT_EQ(refusal("job", std::chrono::days{100 * 365}, {.cancel = shutdown.get_token()}), "");
+    EXPECT_EQ(bench_.server.command_count(), 0U);
+}
+
+}  // namespace kunci::test::periodic_jobs
