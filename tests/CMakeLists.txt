@@ -2,7 +2,7 @@
 # per implementation, Catch2 where it tells a story over the simulator or draws its input at random.
 
 # A file that nobody builds looks tested.
-set(suites async boost command conformance faults integration matrix memory peers promises simulation static unit/.+)
+set(suites async beside_release boost command conformance faults integration matrix memory peers promises simulation static unit/.+)
 list(JOIN suites | suites)
 file(GLOB_RECURSE strays CONFIGURE_DEPENDS RELATIVE "${CMAKE_CURRENT_SOURCE_DIR}" *_test.cpp)
 list(FILTER strays EXCLUDE REGEX "^(${suites})/[^/]+$")

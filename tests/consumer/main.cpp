@@ -46,6 +46,7 @@ int main() {
     clock.advance(31s);
     if (!takes_the_lock(others)) return failed("the lock has expired");
     if (locks.release(*mine)) return failed("somebody else's lock stays");
+    if (!uses_the_optional_headers(locks)) return failed("the mutexes and run_every work");
 
     kunci::FencedStore store{server.connect(), clock};
     store.set("report", "sent", kunci::FencingToken{1});

@@ -112,7 +112,10 @@ if(TARGET kunci_command)
     endforeach()
 endif()
 
-# The campaigns with a release have the label `released`, too.
+# The campaigns with a release have the label `released`, too. So have the tests of beside_release/.
 if(TARGET kunci_released_workers)
     add_dependencies(kunci_released kunci_released_workers)
+endif()
+if(TARGET kunci::hiredis AND NOT CMAKE_CROSSCOMPILING)
+    include("${CMAKE_CURRENT_LIST_DIR}/../beside_release/beside_release.cmake")
 endif()
