@@ -1,6 +1,6 @@
 # The benchmarks. As tests they only have to run: what they measure, tests/benchmark/run prints.
 add_custom_target(kunci_benchmarks)
-set(benchmarks async breaking callbacks cluster distance failover handoff held idle kinds listing lone
+set(benchmarks async breaking callbacks cluster distance failover handoff held hot idle kinds listing lone
     quorum release service threads waiting)
 if(TARGET kunci_command)
     list(APPEND benchmarks command)
@@ -26,3 +26,6 @@ kunci_add_program(kunci_contender_by_hand 20 benchmark/contender_by_hand.cpp)
 kunci_needs(kunci_benchmark_handoff KUNCI_CONTENDER kunci_contender)
 kunci_needs(kunci_benchmark_handoff KUNCI_CONTENDER_BY_HAND kunci_contender_by_hand)
 kunci_needs(kunci_benchmark_kinds KUNCI_CONTENDER kunci_contender)
+
+kunci_add_program(kunci_hot_contender 20 benchmark/hot_contender.cpp)
+kunci_needs(kunci_benchmark_hot KUNCI_HOT_CONTENDER kunci_hot_contender)
