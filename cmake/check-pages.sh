@@ -14,7 +14,7 @@ export LC_ALL=C.UTF-8 # widths count characters
 source "$(dirname "${BASH_SOURCE[0]}")/markdown.sh"
 cd "$1"
 
-most_lines=130
+most_lines=140
 first_code_within=20
 most_lines_of_others=200
 most_columns=120

@@ -21,7 +21,8 @@ Job start_export(kunci::LockOperations& locks) {
     return {std::string{token.key()}, std::string{token.token()}};
 }
 
-bool finish_export(kunci::LockOperations& locks, const Job& job) {  // in another process
+/// In another process. If a queue delivers the job twice, both workers have the token, and work at once.
+bool finish_export(kunci::LockOperations& locks, const Job& job) {
     kunci::LockToken token{job.lock_key, job.token};
     if (!locks.refresh(token, 10min)) return false;  // the lock has expired meanwhile
     // ... the work, which must end before token.valid_until()

@@ -34,7 +34,12 @@ class Cache {
 // [once]
 std::string report(kunci::LockOperations& locks, Cache& cache, const auto& compute) {
     if (const auto value = cache.get()) return *value;
-    const auto guard = locks.lock("report", {.wait_timeout = 1min});
+    std::optional<kunci::LockGuard> guard = locks.try_lock("report");
+    if (!guard) {
+        locks.with_lock("report", {.wait_timeout = 1min, .shared = true}, [] {});  // until the holder is done
+        if (const auto value = cache.get()) return *value;
+        guard = locks.lock("report", {.wait_timeout = 1min});  // the holder has failed
+    }
     if (const auto value = cache.get()) return *value;  // the last holder has computed it
     std::string value = compute();
     cache.set(value);

@@ -34,6 +34,10 @@ set(examples
     30_grpc_service.cpp
     31_own_loop.cpp
     32_edit_lock.cpp
+    33_flash_sale.cpp
+    34_nested_locks.cpp
+    35_periodic_job.cpp
+    36_recipes.cpp
     cron_worker.cpp)
 kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}" "*.cpp" ${examples}
     kunci/break/break.cpp kunci/break/break_many.cpp kunci/doctor/doctor.cpp kunci/main.cpp kunci/release.cpp

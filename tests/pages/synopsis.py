@@ -17,7 +17,10 @@ PRELUDE = """
 #include <kunci/asio.hpp>
 #include <kunci/callback.hpp>
 #include <kunci/admin.hpp>
+#include <kunci/batch_mutex.hpp>
 #include <kunci/hiredis.hpp>
+#include <kunci/recursive_mutex.hpp>
+#include <kunci/run_every.hpp>
 #include <kunci/testing.hpp>
 #include <kunci/testing/simulation.hpp>
 using namespace kunci;

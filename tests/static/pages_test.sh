@@ -88,12 +88,12 @@ $source
 $code" 'the first code'
 refuses 'a long README' "$source
 $code
-$(lines 123)" 'it may have 130 lines'
+$(lines 133)" 'it may have 140 lines'
 
 good="$source
 $code"
-accepts 'a README of 130 lines' "$good
-$(lines 122)"
+accepts 'a README of 140 lines' "$good
+$(lines 132)"
 accepts 'a line of 120 characters, not bytes' "$good
 $(printf 'µ%.0s' {1..120})"
 refuses 'a wide line' "$good
