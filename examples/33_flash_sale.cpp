@@ -74,8 +74,9 @@ int main(int argc, char** argv) {
         kunci::RedisLock locks{url};
         Mutexes mutexes{locks};
         std::vector<std::jthread> requests(16);
-        for (std::size_t i = 0; i < requests.size(); ++i) {
-            requests[i] = std::jthread{[&, item = i % 2] {
+        std::size_t count = 0;
+        for (std::jthread& each : requests) {
+            each = std::jthread{[&, item = ++count % 2] {
                 while (sell(mutexes, std::to_string(item), stocks.at(item))) ++sold;
             }};
         }
