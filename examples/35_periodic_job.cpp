@@ -6,6 +6,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdio>
+#include <exception>
 #include <functional>
 #include <stop_token>
 #include <string>
@@ -23,7 +24,11 @@ using Send = std::function<void(const std::stop_token&)>;
 void send_digests(const std::stop_token& shutdown, kunci::LockOperations& locks, kunci::TimeSpan period,
                   const Send& send) {
     kunci::run_every(locks, "digest", period, {.cancel = shutdown}, [&](const std::stop_token& stop) {
-        send(stop);  // the token stops at the shutdown, or if the lock is lost
+        try {
+            send(stop);  // the token stops at the shutdown, or if the lock is lost
+        } catch (const std::exception& error) {
+            std::fprintf(stderr, "no digest this time: %s\n", error.what());
+        }
     });
 }
 // [/every]
@@ -51,10 +56,10 @@ bool three_instances_take_three_periods_for_four_runs(const std::string& url) {
         }};
     }
     for (int seen = 0; seen < 4; seen = runs) runs.wait(seen);
-    return std::chrono::steady_clock::now() - begin >= 600ms;
+    return std::chrono::steady_clock::now() - begin >= 3 * 199ms;  // the server counts whole milliseconds
 }
 
-bool a_daily_job_runs_four_times_in_three_and_a_half_days() {
+bool a_daily_job_runs_four_times_in_three_days() {
     // [test]
     kunci::testing::ManualClock clock;
     kunci::testing::InMemoryServer server{clock};
@@ -64,7 +69,7 @@ bool a_daily_job_runs_four_times_in_three_and_a_half_days() {
         send_digests(shutdown, locks, 24h, [&](const std::stop_token&) { ++runs; });
     }};
     const bool has_started = clock.await_waiters("digest");  // the first run is over
-    return has_started && clock.advance_in_steps(84h) && runs == 4;
+    return has_started && clock.advance_in_steps(72h) && runs == 4;
     // [/test]
 }
 
@@ -73,11 +78,11 @@ bool a_daily_job_runs_four_times_in_three_and_a_half_days() {
 int main(int argc, char** argv) {
     const std::string url = argc > 1 ? argv[1] : "redis://127.0.0.1:6379/0";
     const bool keeps_period = three_instances_take_three_periods_for_four_runs(url);
-    const bool passes_test = a_daily_job_runs_four_times_in_three_and_a_half_days();
+    const bool passes_test = a_daily_job_runs_four_times_in_three_days();
     kunci::RedisLock locks{url};
     int firsts = 0;
     for (int i = 0; i < 5; ++i) firsts += is_first_today(locks) ? 1 : 0;
     std::printf("keeps the period: %d, passes the test: %d, first today: %d of 5\n", keeps_period,
                 passes_test, firsts);
-    return keeps_period && passes_test && firsts >= 1 && firsts <= 2 ? 0 : 1;  // 2 at midnight
+    return keeps_period && passes_test && firsts <= 2 ? 0 : 1;  // 0 if it has run today; 2 at midnight
 }

@@ -13,6 +13,7 @@
 #include <kunci/lock_options.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <memory>
@@ -68,7 +69,7 @@ class BatchMutex {
 
     /// Blocks until this thread has the lock. Throws the same exceptions as `LockOperations::lock()`.
     ///
-    /// A wait with a limit may end with one try of its own, to which a hung server adds `ClientOptions::operation_timeout`.
+    /// A wait that times out may end with one `try_lock()`, and so take that much longer.
     void lock() { static_cast<void>(lock_within(detail::wait_of_mutex(options_), IfBusy::fail)); }
 
     /// Tries to get the lock without waiting. Returns false if it is held, by this process or another. Throws an `Error`
@@ -92,7 +93,7 @@ class BatchMutex {
     ///
     /// REQUIRES: the mutex is locked.
     void unlock() noexcept {
-        Tenure own;
+        Tenure own;  // both end after `lock`
         Tenure ended;
         const std::lock_guard lock{mutex_};
         KUNCI_ASSERT(owner_.tenure != nullptr);
@@ -136,9 +137,10 @@ class BatchMutex {
 
     /// A call that waits. It stands in `waiters_` for its life, and begins with `mutex_` locked.
     struct Waiter : detail::ListLink {
-        Waiter(BatchMutex& of, TimeSpan wait)
+        Waiter(BatchMutex& of, detail::WaitingThread& caller, TimeSpan wait)
             : mutex{of},
-              thread{of.clock_, of.key_, of.options_.cancel},
+              thread{caller},
+              longest_sleep{(std::max)(wait.value() / 100, of.options_.retry_interval.value())},
               deadline{saturating_add(of.clock_.now(), wait)},
               lock{of.mutex_},
               ticket{++of.last_ticket_} {
@@ -155,7 +157,7 @@ class BatchMutex {
 
         void sleep() {
             lock.unlock();
-            thread.sleep_until(deadline);
+            thread.sleep_until((std::min)(deadline, saturating_add(mutex.clock_.now(), longest_sleep)));
             lock.lock();
         }
 
@@ -166,8 +168,11 @@ class BatchMutex {
         }
 
         BatchMutex& mutex;
+        detail::WaitingThread& thread;
+        // As a waiter in the client wakes to poll. A manual clock would otherwise reach the deadline in one step, before
+        // the threads ahead have had any time to unlock.
+        const Duration longest_sleep;
         Tenure ended;  // declared before `lock`, so that it ends later
-        detail::WaitingThread thread;
         const TimePoint deadline;
         std::unique_lock<std::mutex> lock;
         const std::uint64_t ticket;
@@ -189,13 +194,15 @@ class BatchMutex {
     }
 
     [[nodiscard]] bool lock_within(TimeSpan wait, IfBusy if_busy) {
-        const WaitEnd end = wait > TimeSpan{} ? wait_in_line(wait, if_busy) : WaitEnd::timed_out;
+        if (wait <= TimeSpan{}) return try_alone(if_busy);
+        detail::WaitingThread thread{clock_, key_, options_.cancel};
+        const WaitEnd end = wait_in_line(thread, wait, if_busy);
         // If another thread has waited for the server, only a try tells whether the lock is busy or the server is down.
         return end == WaitEnd::timed_out ? try_alone(if_busy) : end == WaitEnd::entered;
     }
 
-    [[nodiscard]] WaitEnd wait_in_line(TimeSpan wait, IfBusy if_busy) {
-        Waiter me{*this, wait};
+    [[nodiscard]] WaitEnd wait_in_line(detail::WaitingThread& thread, TimeSpan wait, IfBusy if_busy) {
+        Waiter me{*this, thread, wait};
         // A batch closes before it ends, so that a later thread waits in the client by the time of the release. The
         // client then keeps its position in the queue, and leaves gaps for those who do not queue.
         if (batch_.tenure && clock_.now() < batch_.closes_at) batch_.last_ticket = me.ticket;

@@ -20,7 +20,7 @@ namespace periodic {
 ///
 ///     kunci::run_every(locks, "digest", 1h, {.cancel = shutdown}, [&](std::stop_token stop) { send_digest(stop); });
 ///
-/// `work` runs on this thread, under the lock `key`, so runs never overlap. It may take a `std::stop_token`, a
+/// `work` runs on this thread, under the lock `key`, so runs overlap only after a loss. It may take a `std::stop_token`, a
 /// `const LockGuard&`, or both in this order. The token stops at a loss of the lock, and when `cancel` stops.
 ///
 /// Runs begin at least `period` apart by the server's clock, also across crashes and deploys. The first run is at once,
@@ -29,8 +29,8 @@ namespace periodic {
 ///
 /// The call waits without a limit, whatever `LockOptions::wait_timeout` says, and so outlasts an outage. It throws what
 /// `LockOperations::run_as_leader()` throws: an exception of `work`, and an `Error` that waiting cannot cure. It throws
-/// `std::invalid_argument` if the key or an option is invalid, for `shared` or a `limit` above 1, and for a `period` that
-/// is not from 10 ms to 100 years.
+/// `std::invalid_argument` if the key or an option is invalid, for `hold_at_least`, `shared` or a `limit` above 1, and
+/// for a `period` that is not from 10 ms to 100 years.
 template <typename Work>
 void run_every(LockOperations& locks, std::string_view key, TimeSpan period, const LockOptions& options,
                Work&& work) {

@@ -55,6 +55,15 @@ TEST_F(BreakMany, frees_the_locks_of_a_dead_host) {
     EXPECT_EQ(keys(), "job:3 job:daily@last-run job:foreign");
 }
 
+TEST_F(BreakMany, leaves_the_record_of_run_every_to_a_break_of_that_one_key) {
+    static_cast<void>(locks_.acquire("digest@kunci-next-run", {.ttl = 1h}));
+    EXPECT_FALSE(contains(kunci_on(server_, {"status"}).out, "digest"));
+    EXPECT_EQ(break_at_once({"--all"}).exit_code, 0);
+    EXPECT_EQ(server_.cli({"EXISTS", "lock:digest@kunci-next-run"}), "1");
+    EXPECT_FALSE(contains(break_at_once({"digest@kunci-next-run"}).err, "live holder"));
+    EXPECT_EQ(server_.cli({"EXISTS", "lock:digest@kunci-next-run"}), "0");
+}
+
 TEST_F(BreakMany, spares_foreign_keys_and_records) {
     EXPECT_PRED2(contains, break_at_once({"--prefix", "job:"}).out,
                  "spared 1 key of other libraries or of --once-per: job:foreign\n");

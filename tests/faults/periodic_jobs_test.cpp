@@ -49,10 +49,11 @@ class PeriodicJobs : public ::testing::Test {
     }
 
     /// A run notes its time a moment after the server has started its period. So each is measured from the test's begin.
+    /// The server counts whole milliseconds.
     void expect_a_period_for_each_run(Duration period) const {
         const std::lock_guard lock{mutex_};
         for (std::size_t i = 0; i < runs_.size(); ++i)
-            EXPECT_GE(runs_[i] - begin_, static_cast<int>(i) * period);
+            EXPECT_GE(runs_[i] - begin_, static_cast<int>(i) * (period - 1ms));
     }
 
   private:

@@ -1,6 +1,7 @@
 // `kunci break KEY`: shows one lock, asks, and lets a `LockAdmin` take it away.
 
 #include <kunci/admin.hpp>
+#include <kunci/detail/companion_key.hpp>
 
 #include "../answers.hpp"
 #include "../last_runs.hpp"
@@ -58,7 +59,8 @@ struct Ending {
 }
 
 [[nodiscard]] Ending ask_and_break(ServerSet& servers, const LockState& lock, const BreakOptions& options) {
-    if (lock.state == State::held && !lock.is_reserved() && !is_being_broken(lock))
+    const bool is_record_of_job = lock.key.ends_with(detail::next_run_suffix);  // nobody works under that
+    if (lock.state == State::held && !lock.is_reserved() && !is_being_broken(lock) && !is_record_of_job)
         warn_of_live_holders(options);
     if (const auto refusal = refusal_of(question_about(lock), options)) return *refusal;
     try {

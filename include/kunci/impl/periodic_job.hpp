@@ -27,7 +27,7 @@ namespace kunci::detail {
 
 /// Decides when a job of `run_every` runs, for one thread.
 ///
-/// Each run begins by writing the job's *record*: a lock with the period as its `ttl`, which nobody releases. So the
+/// Each run begins by writing the job's *record*: a lock that lasts for the period, and that nobody releases. So the
 /// server's expiry is the timer. Between two runs, no process holds a lock, and each only reads the record's time left.
 class PeriodicJob {
   public:
@@ -43,10 +43,12 @@ class PeriodicJob {
             throw std::invalid_argument("kunci: run_every of " + printable(key) + ' ' + why);
         };
         if (!is_exclusive(options)) refuse("takes no shared or limit: its runs must not overlap");
+        if (options.hold_at_least != TimeSpan{})
+            refuse("takes no hold_at_least: the period keeps its runs apart");
         if (period_ < shortest_period || period_ > longest_period)
             refuse("needs a period from 10 ms to 100 years");
         locks_.validate(key, options);
-        locks_.validate(record_, {.ttl = period_});
+        locks_.validate(record_, {.ttl = record_ttl()});
     }
 
     /// Returns true when a run may be due, and false once the job is cancelled.
@@ -64,7 +66,7 @@ class PeriodicJob {
     /// `Error` that waiting cannot cure. REQUIRES: this thread holds the job's lock, and `stop` is the work's token.
     [[nodiscard]] bool begin_run(const std::stop_token& stop) try {
         std::optional<LockToken> record =
-            locks_.try_acquire(record_, {.ttl = period_, .cancel = stop, .label = label_});
+            locks_.try_acquire(record_, {.ttl = record_ttl(), .cancel = stop, .label = label_});
         if (!record) return false;
         if (stop.stop_requested()) {
             static_cast<void>(locks_.release(*record));  // so that another process makes this run
@@ -83,6 +85,8 @@ class PeriodicJob {
     static constexpr Duration longest_pause = std::chrono::seconds{1};
     /// A record can end early: an operator deletes it, or it is what a failed write has left for a moment.
     static constexpr std::chrono::milliseconds longest_sleep = std::chrono::minutes{1};
+    /// Redis keeps a key during the millisecond in which its time left is 0.
+    static constexpr std::chrono::milliseconds last_millisecond{1};
 
     /// Returns how long to sleep before the next read. Empty if there is no record, and after a failure: the wait for the
     /// job's lock then reports the failure, and knows whether it will pass.
@@ -90,9 +94,11 @@ class PeriodicJob {
         std::error_code error;
         const std::optional<LockHolders> record = locks_.holders(record_, error);
         if (!record || record->list.empty()) return std::nullopt;
-        // Redis keeps a key during its last millisecond.
-        return (std::min)(record->list.front().time_left, longest_sleep) + std::chrono::milliseconds{1};
+        return (std::min)(record->list.front().time_left, longest_sleep - last_millisecond) +
+               last_millisecond;
     }
+
+    [[nodiscard]] Duration record_ttl() const { return period_ - last_millisecond; }
 
     void sleep(Duration time) { thread_.sleep_until(saturating_add(locks_.now(), time)); }
 

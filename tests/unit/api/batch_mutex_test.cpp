@@ -201,6 +201,17 @@ TEST_F(BatchMutex, ends_each_wait_at_its_own_time_whichever_thread_asks_the_serv
     }
 }
 
+TEST_F(BatchMutex, keeps_a_manual_clock_from_passing_its_last_try) {
+    const auto rival = bench_.stranger.acquire("k", {.ttl = 1h});
+    for (int round = 0; round < 50; ++round) {
+        std::vector<std::future<bool>> waits(4);
+        for (auto& each : waits) each = elsewhere([this] { return mutex_.try_lock_for(10ms); });
+        ASSERT_TRUE(bench_.clock.await_waiters("k", waits.size()));
+        ASSERT_TRUE(bench_.clock.advance_in_steps(10s));
+        for (auto& each : waits) EXPECT_FALSE(each.get());
+    }
+}
+
 TEST_F(BatchMutex, throws_from_lock_when_the_wait_timeout_is_over) {
     kunci::BatchMutex bounded{bench_.locks, "k", {.wait_timeout = 1s}};
     const std::lock_guard lock{bounded};

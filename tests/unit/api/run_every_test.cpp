@@ -76,10 +76,20 @@ TEST_F(RunEvery, runs_at_once_and_then_once_in_each_period_whenever_the_instance
     EXPECT_EQ(runs(), (Minutes{0, 60, 120, 180}));
 }
 
+TEST_F(RunEvery, runs_when_a_manual_clock_has_moved_by_exactly_one_period) {
+    start(bench_.locks);
+    pass(1h - 1ms);
+    EXPECT_EQ(runs(), Minutes{0});
+    pass(1ms);
+    bench_.clock.advance(1h);
+    ASSERT_TRUE(bench_.clock.await_idle());
+    EXPECT_EQ(runs(), (Minutes{0, 60, 120}));
+}
+
 TEST_F(RunEvery, holds_no_lock_between_two_runs_and_sends_one_command_a_minute) {
     start(bench_.locks);
     EXPECT_FALSE(bench_.exists("lock:job"));
-    EXPECT_EQ(bench_.pttl(record), 3'600'000);
+    EXPECT_EQ(bench_.pttl(record), 3'599'999);
     bench_.server.clear_commands();
     pass(59min + 30s);
     EXPECT_EQ(bench_.server.command_count(), 59U);
@@ -188,6 +198,7 @@ TEST_F(RunEvery, sends_nothing_if_it_is_cancelled_or_an_argument_is_invalid) {
     EXPECT_TRUE(mentions(refusal("job", TimeSpan::max(), {}), "period"));
     EXPECT_TRUE(mentions(refusal("job", 1h, {.shared = true}), "must not overlap"));
     EXPECT_TRUE(mentions(refusal("job", 1h, {.limit = 2}), "must not overlap"));
+    EXPECT_TRUE(mentions(refusal("job", 1h, {.hold_at_least = 10s}), "the period keeps its runs apart"));
     EXPECT_TRUE(mentions(refusal("job", 1h, {.ttl = 0s}), "ttl"));
     EXPECT_TRUE(mentions(refusal("", 1h, {}), "empty"));
     std::stop_source shutdown;
