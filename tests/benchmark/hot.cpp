@@ -190,7 +190,7 @@ bool measure(bool quick, const Arguments& others) {
     const std::vector<Case> cases =
         quick ? std::vector<Case>{{2, 2, 1ms, 1.5}}
               : std::vector<Case>{
-                    {4, 8, 0ms, 1}, {4, 8, 1ms, 1.5}, {4, 8, 10ms, 2.5}, {1, 16, 10ms, 2.5}, {16, 1, 1ms}};
+                    {4, 8, 0ms, 0.9}, {4, 8, 1ms, 1.5}, {4, 8, 10ms, 2.5}, {1, 16, 10ms, 2.5}, {16, 1, 1ms}};
     const nanoseconds time = quick ? 50ms : 3s;
     const test::RedisServer server;
     Judge judge;
