@@ -16,11 +16,11 @@ synopses "$root/include/kunci/reference"
 # Both checks must notice what is wrong.
 cp -R "$root/include/kunci/reference" wrong
 sed -i '/ remaining()/d; s/max_hold//g; s/too_young//; s/ hiredis_connections(/ connections(/' wrong/*.md
-sed -i 's/bool try_lock_shared()/void try_lock_shared()/; s/std::string_view key) const;/int key) const;/' wrong/guards.md
+sed -i 's/TimePoint valid_until() const;  *.. the end.*/void valid_until() const;/; s/std::string_view key) const;/int key) const;/' wrong/guards.md
 ! names wrong >report || fail 'public_names.py misses nothing'
 ! synopses wrong 2>>report || fail 'synopsis.py finds nothing wrong'
 line_of() { grep -nF "$1" wrong/guards.md | cut -d : -f 1; }
 for expected in LockGuard::remaining LockOptions::max_hold too_young kunci::hiredis_connections \
-    "guards.md:$(line_of 'void try_lock_shared()'):" "guards.md:$(line_of 'int key'):"; do
+    "guards.md:$(line_of 'void valid_until()'):" "guards.md:$(line_of 'int key'):"; do
     grep -qF "$expected" report || fail "the checks do not report $expected"
 done
