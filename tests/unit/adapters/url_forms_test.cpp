@@ -101,6 +101,7 @@ TEST(UrlForms, get_no_url_that_might_lead_elsewhere) {
              {"redis://h?timeout=5;db=2", "remove it"},
              {"h,password=p;ssl=true", "';'"},
              {"h,password=p #q,ssl=true", "behind ' #'"},
+             {"h,password=p,user=u #v,ssl=true", "behind ' #'"},
              {"a:1,abortConnect=false b:1,abortConnect=false", "a space"},
              {"redis-sentinel://a?timeout=1#m", "sentinelMasterId"},
              {"redis-cli -h $HOST", "only a shell"},

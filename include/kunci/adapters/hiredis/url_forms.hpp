@@ -144,13 +144,17 @@ struct UrlPieces {
            foreign_parameter(trimmed(start.substr(comma + 1))).part != UrlPart::unknown;
 }
 
-/// True if what looks like a comment on `line` may be the rest of a password in that form, with options behind it.
+/// True if what looks like a comment on `line` may be further options of a string in that form with a password.
 [[nodiscard, gnu::cold]] inline bool has_dotnet_options_in_comment(std::string_view line) {
     const std::string_view value = line.substr(0, start_of_comment(line));
-    std::string_view last_option = value.substr(value.rfind(',') + 1);
-    return !trimmed(value).starts_with('#') && !has_text(value, "://") &&
-           foreign_parameter(trimmed(take_field(last_option, "="))).part == UrlPart::password &&
-           has_text(line.substr(value.size()), "=");
+    if (trimmed(value).starts_with('#') || has_text(value, "://") ||
+        !has_text(line.substr(value.size()), "="))
+        return false;
+    for (std::string_view rest = value; !rest.empty();) {
+        std::string_view option = take_field(rest, ",");
+        if (foreign_parameter(trimmed(take_field(option, "="))).part == UrlPart::password) return true;
+    }
+    return false;
 }
 
 [[gnu::cold]] inline void read_dotnet_string(std::string_view text, UrlBuilder& builder) {
