@@ -5,6 +5,7 @@
 #include <kunci/detail/intrusive_list.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/detail/this_thread.hpp>
+#include <kunci/engine/interface/engine.hpp>
 #include <kunci/error.hpp>
 #include <kunci/impl/mutex_options.hpp>
 #include <kunci/impl/waiting_thread.hpp>
@@ -70,22 +71,22 @@ class BatchMutex {
     /// Blocks until this thread has the lock. Throws the same exceptions as `LockOperations::lock()`.
     ///
     /// A wait that times out may end with one `try_lock()`, and so take that much longer.
-    void lock() { static_cast<void>(lock_within(detail::wait_of_mutex(options_), IfBusy::fail)); }
+    void lock() { static_cast<void>(lock_within(detail::wait_of_mutex(options_), IfHeld::fail)); }
 
     /// Tries to get the lock without waiting. Returns false if it is held, by this process or another. Throws an `Error`
     /// on any other failure. The thread is in no batch.
-    [[nodiscard]] bool try_lock() { return lock_within(TimeSpan{}, IfBusy::return_false); }
+    [[nodiscard]] bool try_lock() { return lock_within(TimeSpan{}, IfHeld::return_empty); }
 
     /// Like `lock()`, but returns false if the lock is still held after `limit`. A limit of 0 or less does not wait.
     template <typename Rep, typename Period>
     [[nodiscard]] bool try_lock_for(const std::chrono::duration<Rep, Period>& limit) {
-        return lock_within(limit, IfBusy::return_false);
+        return lock_within(limit, IfHeld::return_empty);
     }
 
     /// Like `try_lock_for()`, but waits until `limit`. The clock of `limit` is read only once, at the start.
     template <typename ClockType, typename D>
     [[nodiscard]] bool try_lock_until(const std::chrono::time_point<ClockType, D>& limit) {
-        return lock_within(detail::wait_until(limit), IfBusy::return_false);
+        return lock_within(detail::wait_until(limit), IfHeld::return_empty);
     }
 
     /// Lets the next thread of the batch in. If there is none, it releases the lock as the destructor of a guard does.
@@ -115,7 +116,7 @@ class BatchMutex {
     }
 
   private:
-    enum class IfBusy { fail, return_false };
+    using IfHeld = detail::IfHeld;
     enum class WaitEnd { entered, refused_by_server, timed_out };
 
     /// The last copy releases the lock, and so must not end while `mutex_` is locked.
@@ -193,15 +194,15 @@ class BatchMutex {
         return nullptr;
     }
 
-    [[nodiscard]] bool lock_within(TimeSpan wait, IfBusy if_busy) {
-        if (wait <= TimeSpan{}) return try_alone(if_busy);
+    [[nodiscard]] bool lock_within(TimeSpan wait, IfHeld if_held) {
+        if (wait <= TimeSpan{}) return try_alone(if_held);
         detail::WaitingThread thread{clock_, key_, options_.cancel};
-        const WaitEnd end = wait_in_line(thread, wait, if_busy);
+        const WaitEnd end = wait_in_line(thread, wait, if_held);
         // If another thread has waited for the server, only a try tells whether the lock is busy or the server is down.
-        return end == WaitEnd::timed_out ? try_alone(if_busy) : end == WaitEnd::entered;
+        return end == WaitEnd::timed_out ? try_alone(if_held) : end == WaitEnd::entered;
     }
 
-    [[nodiscard]] WaitEnd wait_in_line(detail::WaitingThread& thread, TimeSpan wait, IfBusy if_busy) {
+    [[nodiscard]] WaitEnd wait_in_line(detail::WaitingThread& thread, TimeSpan wait, IfHeld if_held) {
         Waiter me{*this, thread, wait};
         // A batch closes before it ends, so that a later thread waits in the client by the time of the release. The
         // client then keeps its position in the queue, and leaves gaps for those who do not queue.
@@ -217,7 +218,7 @@ class BatchMutex {
                 return WaitEnd::timed_out;
             } else if (&me != next_to_acquire()) {
                 me.sleep();
-            } else if (!acquire_for_all(me, if_busy)) {
+            } else if (!acquire_for_all(me, if_held)) {
                 return WaitEnd::refused_by_server;
             }
         }
@@ -262,12 +263,12 @@ class BatchMutex {
     }
 
     /// Waits in the client, and makes all waiters a batch. Returns false if the lock has stayed busy.
-    [[nodiscard]] bool acquire_for_all(Waiter& me, IfBusy if_busy) {
+    [[nodiscard]] bool acquire_for_all(Waiter& me, IfHeld if_held) {
         const bool has_limit = me.deadline != (TimePoint::max)();
         acquirer_ = &me;
         me.lock.unlock();
         Tenure granted =
-            acquire(has_limit ? saturating_until(clock_.now(), me.deadline) : (Duration::max)(), if_busy);
+            acquire(has_limit ? saturating_until(clock_.now(), me.deadline) : (Duration::max)(), if_held);
         me.lock.lock();
         acquirer_ = nullptr;
         if (!granted) return false;
@@ -288,13 +289,13 @@ class BatchMutex {
     }
 
     /// Makes one attempt, for a tenure of this thread alone.
-    [[nodiscard]] bool try_alone(IfBusy if_busy) {
+    [[nodiscard]] bool try_alone(IfHeld if_held) {
         throw_if_cancelled();
         Tenure granted;
         std::unique_lock lock{mutex_};
         if (is_unused()) {
             lock.unlock();
-            granted = acquire(TimeSpan{}, if_busy);
+            granted = acquire(TimeSpan{}, if_held);
             if (!granted) return false;
             lock.lock();
         }
@@ -302,7 +303,7 @@ class BatchMutex {
             owner_ = {std::move(granted), detail::this_thread()};
             return true;
         }
-        if (if_busy == IfBusy::return_false) return false;
+        if (if_held == IfHeld::return_empty) return false;
         throw LockAcquisitionFailed{words_of_failure("a thread of this process has its BatchMutex"),
                                     std::nullopt, 1};
     }
@@ -310,11 +311,11 @@ class BatchMutex {
     [[nodiscard]] bool is_unused() const { return !owner_.tenure && !batch_.tenure; }
 
     /// Returns null if the lock has stayed busy.
-    [[nodiscard]] Tenure acquire(TimeSpan wait, IfBusy if_busy) const {
+    [[nodiscard]] Tenure acquire(TimeSpan wait, IfHeld if_held) const {
         LockOptions options = options_;
         options.wait_timeout = wait;
         std::optional<LockGuard> guard =
-            if_busy == IfBusy::fail ? locks_.lock(key_, options) : locks_.try_lock(key_, options);
+            if_held == IfHeld::fail ? locks_.lock(key_, options) : locks_.try_lock(key_, options);
         return guard ? std::make_shared<const LockGuard>(std::move(*guard)) : nullptr;
     }
 

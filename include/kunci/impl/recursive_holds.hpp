@@ -1,6 +1,7 @@
 #pragma once
 
-#include <kunci/detail/scheduler.hpp>
+#include <kunci/detail/assert.hpp>
+#include <kunci/detail/this_thread.hpp>
 #include <kunci/distributed_mutex.hpp>
 #include <kunci/lock_operations.hpp>
 #include <kunci/lock_options.hpp>
@@ -36,7 +37,7 @@ class RecursiveHolds {
     struct Hold {
         std::shared_ptr<RecursiveLock> outermost;
         std::size_t depth = 1;
-        Scheduler::Thread simulated_thread = running();  // all of those share one system thread
+        ThreadId thread = this_thread();  // the threads of a simulation share one list
         Hold* next = nullptr;
     };
 
@@ -45,7 +46,7 @@ class RecursiveHolds {
         for (Hold* each = newest(); each != nullptr; each = each->next) {
             const RecursiveLock& held = *each->outermost;
             if (held.key == lock.key && is_same_client(held.client, lock.client) &&
-                each->simulated_thread == running())
+                each->thread == this_thread())
                 return each;
         }
         return nullptr;
@@ -53,6 +54,7 @@ class RecursiveHolds {
 
     /// REQUIRES: this thread has locked the mutex of `hold`, and has no hold of that lock yet.
     static void add(std::unique_ptr<Hold> hold) noexcept {
+        KUNCI_ASSERT(find(*hold->outermost) == nullptr);
         static thread_local const UnlockAtThreadEnd unlock_at_end;
         hold->next = newest();
         newest() = hold.release();
@@ -77,10 +79,6 @@ class RecursiveHolds {
             while (newest() != nullptr) end(*newest());
         }
     };
-
-    [[nodiscard]] static Scheduler::Thread running() noexcept {
-        return Scheduler::current() != nullptr ? Scheduler::current()->running() : 0;
-    }
 
     /// The start of a list, and no container, because destructors of static objects may lock after a container's end.
     /// Exported, so that all shared libraries of a program count together.

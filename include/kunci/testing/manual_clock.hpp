@@ -196,6 +196,7 @@ class ManualClock final : public Clock {
 
     // Counts each thread once. REQUIRES: the mutex is held.
     [[nodiscard]] std::size_t waiters_for(std::string_view key) const {
+        KUNCI_ASSERT(kunci::detail::is_locked(shared_->mutex));
         std::vector<kunci::detail::ThreadId> callers;
         for (const Tracked* each : shared_->threads) {
             if (each->key == key && !kunci::detail::algo::contains(callers, each->caller))
