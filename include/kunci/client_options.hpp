@@ -77,8 +77,7 @@ inline void validate(const ClientOptions& options) {
     if (options.operation_timeout <= TimeSpan{}) {
         throw std::invalid_argument("kunci: operation_timeout must be positive");
     }
-    constexpr TimeSpan longest_retention = std::chrono::hours{24 * 365 * 100};
-    if (options.fencing_retention < TimeSpan{} || options.fencing_retention > longest_retention) {
+    if (options.fencing_retention < TimeSpan{} || options.fencing_retention.value() > detail::longest_ttl) {
         throw std::invalid_argument("kunci: fencing_retention must be from 0 to 100 years");
     }
     static_cast<void>(LockLabel{options.label});

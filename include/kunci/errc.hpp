@@ -198,6 +198,11 @@ struct ErrcWords {
     return words_for(code).message.substr(cause_of(code).size());
 }
 
+/// Whether a retry cannot succeed unless a setting is changed.
+[[nodiscard]] constexpr bool is_permanent(Errc code) noexcept {
+    return group_of(code) == Errc::not_permitted || group_of(code) == Errc::misconfigured;
+}
+
 /// A parameter that needs a conversion. So a program's own function or template of the same name is the better match.
 template <typename Enum>
 struct Yielding {

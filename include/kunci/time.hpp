@@ -120,6 +120,11 @@ class TimeSpan {
     Duration value_{0};
 };
 
+namespace detail {
+/// The longest TTL allowed. It is far below what would overflow the server's clock or ours.
+inline constexpr Duration longest_ttl = std::chrono::hours{24} * 365 * 100;
+}  // namespace detail
+
 /// Returns `at + d`, clamped to the range of `TimePoint`.
 [[nodiscard]] constexpr TimePoint saturating_add(TimePoint at, Duration d) {
     if (d > Duration::zero() && at > (TimePoint::max)() - d) return (TimePoint::max)();

@@ -20,6 +20,13 @@
 
 namespace kunci::benchmark {
 
+/// Returns the command line that starts a contender with `arguments`. `command` is for the shell.
+[[nodiscard]] inline std::vector<std::string> contender_line(const std::string& command,
+                                                             std::vector<std::string> arguments) {
+    arguments.insert(arguments.begin(), {"sh", "-c", "exec " + command + " \"$@\"", "sh"});
+    return arguments;
+}
+
 /// Processes that compete for one lock, and the record of their turns. The protocol is in take_turns.hpp.
 class Contenders {
   public:
@@ -27,7 +34,7 @@ class Contenders {
     Contenders(std::size_t count, const std::string& command, const std::vector<std::string>& urls,
                std::chrono::nanoseconds hold)
         : hold_{hold} {
-        std::vector<std::string> line{"sh", "-c", "exec " + command + " \"$@\"", "sh", key_};
+        std::vector<std::string> line = contender_line(command, {key_});
         line.insert(line.end(), urls.begin(), urls.end());
         // One after the other, because those that poll would slow down those that start.
         while (all_.size() < count) {

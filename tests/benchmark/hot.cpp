@@ -1,6 +1,7 @@
 // Many threads on one lock. See --help.
 #include "beside.hpp"
 #include "command_count.hpp"
+#include "contenders.hpp"
 #include "judge.hpp"
 #include "program.hpp"
 #include "runs.hpp"
@@ -79,13 +80,9 @@ class Contest {
     Contest(const Case& shape, const Entrant& entrant, const test::RedisServer& server)
         : shape_{shape}, relay_{server.port()} {
         const std::string key = "hot:" + std::to_string(monotonic_now().count());
-        const std::vector<std::string> line{"sh",
-                                            "-c",
-                                            "exec " + entrant.command + " \"$@\"",
-                                            "sh",
-                                            std::to_string(shape.threads),
-                                            key,
-                                            shape.round_trip == 0ms ? server.url() : relay_.url()};
+        const std::vector<std::string> line = contender_line(
+            entrant.command,
+            {std::to_string(shape.threads), key, shape.round_trip == 0ms ? server.url() : relay_.url()});
         while (contenders_.size() < shape.processes) {
             if (contenders_.emplace_back(line, test::ChildSettings{.piped = true}).read_line(1min) != "ready")
                 throw std::runtime_error(entrant.name + " does not get ready");

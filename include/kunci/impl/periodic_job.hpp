@@ -45,7 +45,7 @@ class PeriodicJob {
         if (!is_exclusive(options)) refuse("takes no shared or limit: its runs must not overlap");
         if (options.hold_at_least != TimeSpan{})
             refuse("takes no hold_at_least: the period keeps its runs apart");
-        if (period_ < shortest_period || period_ > longest_period)
+        if (period_ < shortest_period || period_ > longest_ttl)
             refuse("needs a period from 10 ms to 100 years");
         locks_.validate(key, options);
         locks_.validate(record_, {.ttl = record_ttl()});
@@ -75,13 +75,12 @@ class PeriodicJob {
         has_tried_in_vain_ = false;
         return true;
     } catch (const Error& error) {
-        if (error.code() == Errc::not_permitted || error.code() == Errc::misconfigured) throw;
+        if (is_permanent(error.errc())) throw;
         return false;
     }
 
   private:
     static constexpr Duration shortest_period = std::chrono::milliseconds{10};
-    static constexpr Duration longest_period = std::chrono::days{100 * 365};  // the longest ttl
     static constexpr Duration longest_pause = std::chrono::seconds{1};
     /// A record can end early: an operator deletes it, or it is what a failed write has left for a moment.
     static constexpr std::chrono::milliseconds longest_sleep = std::chrono::minutes{1};

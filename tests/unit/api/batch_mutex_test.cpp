@@ -46,7 +46,7 @@ class BatchMutex : public ::testing::Test {
 
     [[nodiscard]] std::string token() const { return bench_.server.command({"GET", "lock:k"}).text(); }
 
-    static auto elsewhere(auto action) { return std::async(std::launch::async, std::move(action)); }
+    static auto start_thread(auto action) { return std::async(std::launch::async, std::move(action)); }
 
     ModelBench bench_;
     std::stop_source cancel_;
@@ -172,17 +172,17 @@ TEST_F(BatchMutex, leaves_a_broken_lock_to_other_clients_while_its_old_holder_is
 TEST_F(BatchMutex, is_busy_for_another_thread_without_a_word_to_the_server) {
     mutex_.lock();
     bench_.server.clear_commands();
-    elsewhere([&] {
+    start_thread([&] {
         EXPECT_FALSE(mutex_.try_lock());
         EXPECT_FALSE(mutex_.held());
         EXPECT_FALSE(mutex_.stop_token().stop_possible());
     }).get();
-    auto timed = elsewhere([&] { return mutex_.try_lock_for(10ms); });
+    auto timed = start_thread([&] { return mutex_.try_lock_for(10ms); });
     ASSERT_TRUE(bench_.clock.await_waiters("k"));
     bench_.clock.advance(10ms);
     EXPECT_FALSE(timed.get());
     EXPECT_EQ(bench_.server.command_count(), 0U);
-    elsewhere([&] { mutex_.unlock(); }).get();  // as after a move of its std::unique_lock
+    start_thread([&] { mutex_.unlock(); }).get();  // as after a move of its std::unique_lock
     EXPECT_FALSE(bench_.exists("lock:k"));
 }
 
@@ -190,7 +190,7 @@ TEST_F(BatchMutex, ends_each_wait_at_its_own_time_whichever_thread_asks_the_serv
     const auto rival = bench_.stranger.acquire("k", {.ttl = 1h});
     std::vector<std::future<bool>> waits;
     for (const auto limit : {2s, 1s, 4s, 3s}) {
-        waits.push_back(elsewhere([this, limit] { return mutex_.try_lock_for(limit); }));
+        waits.push_back(start_thread([this, limit] { return mutex_.try_lock_for(limit); }));
         ASSERT_TRUE(bench_.clock.await_waiters("k", waits.size()));
     }
     for (const std::size_t next : {1U, 0U, 3U, 2U}) {
@@ -205,7 +205,7 @@ TEST_F(BatchMutex, keeps_a_manual_clock_from_passing_its_last_try) {
     const auto rival = bench_.stranger.acquire("k", {.ttl = 1h});
     for (int round = 0; round < 50; ++round) {
         std::vector<std::future<bool>> waits(4);
-        for (auto& each : waits) each = elsewhere([this] { return mutex_.try_lock_for(10ms); });
+        for (auto& each : waits) each = start_thread([this] { return mutex_.try_lock_for(10ms); });
         ASSERT_TRUE(bench_.clock.await_waiters("k", waits.size()));
         ASSERT_TRUE(bench_.clock.advance_in_steps(10s));
         for (auto& each : waits) EXPECT_FALSE(each.get());
@@ -215,7 +215,7 @@ TEST_F(BatchMutex, keeps_a_manual_clock_from_passing_its_last_try) {
 TEST_F(BatchMutex, throws_from_lock_when_the_wait_timeout_is_over) {
     kunci::BatchMutex bounded{bench_.locks, "k", {.wait_timeout = 1s}};
     const std::lock_guard lock{bounded};
-    auto wait = elsewhere([&] { bounded.lock(); });
+    auto wait = start_thread([&] { bounded.lock(); });
     ASSERT_TRUE(bench_.clock.await_waiters("k"));
     ASSERT_TRUE(bench_.clock.advance_in_steps(1s));
     EXPECT_TRUE(
@@ -224,9 +224,9 @@ TEST_F(BatchMutex, throws_from_lock_when_the_wait_timeout_is_over) {
 
 TEST_F(BatchMutex, does_not_call_a_dead_server_busy) {
     bench_.faults.cut_link();
-    auto asking = elsewhere([&] { return mutex_.try_lock_for(2s); });
+    auto asking = start_thread([&] { return mutex_.try_lock_for(2s); });
     ASSERT_TRUE(bench_.clock.await_waiters("k", 1));
-    auto behind = elsewhere([&] { return mutex_.try_lock_for(1s); });
+    auto behind = start_thread([&] { return mutex_.try_lock_for(1s); });
     ASSERT_TRUE(bench_.clock.await_waiters("k", 2));
     ASSERT_TRUE(bench_.clock.advance_in_steps(3s));
     EXPECT_THROW(behind.get(), ConnectionError);
@@ -235,10 +235,10 @@ TEST_F(BatchMutex, does_not_call_a_dead_server_busy) {
 
 TEST_F(BatchMutex, cancels_members_and_the_thread_that_asks_the_server) {
     mutex_.lock();
-    auto member = elsewhere([&] { mutex_.lock(); });
+    auto member = start_thread([&] { mutex_.lock(); });
     ASSERT_TRUE(bench_.clock.await_waiters("k", 1));
     bench_.clock.advance(50ms);
-    auto asking = elsewhere([&] { mutex_.lock(); });
+    auto asking = start_thread([&] { mutex_.lock(); });
     ASSERT_TRUE(bench_.clock.await_waiters("k", 2));
     cancel_.request_stop();
     EXPECT_THROW(member.get(), WaitCancelled);

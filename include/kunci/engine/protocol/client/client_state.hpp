@@ -27,8 +27,7 @@
 
 namespace kunci::protocol {
 
-/// The longest TTL allowed. It is far below what would overflow the server's clock or ours.
-inline constexpr Duration longest_ttl = std::chrono::hours{24} * 365 * 100;
+using kunci::detail::longest_ttl;
 
 /// Throws `std::invalid_argument` for a `ttl` that leaves no validity. The message names the shortest TTL that
 /// leaves some.

@@ -135,11 +135,6 @@ namespace detail {
     return outcome.has_reply() && outcome.reply().is(Reply::Kind::error);
 }
 
-/// Whether a retry cannot succeed unless a setting is changed.
-[[nodiscard]] constexpr bool is_permanent(Errc code) noexcept {
-    return group_of(code) == Errc::not_permitted || group_of(code) == Errc::misconfigured;
-}
-
 /// Interprets a server error, for any command.
 [[nodiscard]] inline Verdict interpret_any_error(const std::string& text) {
     const auto word = server_error_word(text);
@@ -152,13 +147,17 @@ namespace detail {
                 .code_word = "ERR"};
     }
     if (const auto code = not_executed_error(word)) {
-        return {Verdict::Answer::failed, *code, is_permanent(*code), text + kunci::detail::hint_for(word),
-                std::string{word},       {}};
+        return {Verdict::Answer::failed,
+                *code,
+                kunci::detail::is_permanent(*code),
+                text + kunci::detail::hint_for(word),
+                std::string{word},
+                {}};
     }
     if (const auto* known = kunci::detail::find_phrase(text)) {
         return {.answer = Verdict::Answer::failed,
                 .code = known->code,
-                .permanent = is_permanent(known->code),
+                .permanent = kunci::detail::is_permanent(known->code),
                 .detail = std::string{without_arguments(text)}.append(known->hint),
                 .code_word = std::string{known->code_word}};
     }
@@ -263,7 +262,7 @@ namespace detail {
         // An unknown error ends a wait, whether it answers a command or the login.
         const bool is_unknown_error = fault.code == Errc::server_refused && !fault.code_word.empty() &&
                                       !not_executed_error(fault.code_word);
-        verdict.permanent = is_permanent(fault.code) || is_unknown_error;
+        verdict.permanent = kunci::detail::is_permanent(fault.code) || is_unknown_error;
     }
     return verdict;
 }
