@@ -10,8 +10,8 @@
 
 namespace kunci {
 
-/// The type of `LockOptions::label`: a copy of a short text. Any string converts to it. Value type; not thread-safe.
-// It is no `std::string`, because g++ 12 destroys a `{...}` twice if it stands in a `co_await` expression.
+/// The type of `LockOptions::label`: a copy of a short text. A string converts to it, and that throws if the string is
+/// no valid label. For a text that you do not control, such as a user's name, use `fit()`. Value type; not thread-safe.
 class LockLabel {
   public:
     /// The most bytes that a label may have.
@@ -29,9 +29,25 @@ class LockLabel {
         const std::string_view view = text;
         if (view.size() > max_size) refuse();
         for (const char each : view) {
-            if (static_cast<unsigned char>(each) < ' ' || each == '\x7F') refuse();
+            if (is_control(each)) refuse();
             bytes_[size_++] = each;
         }
+    }
+
+    /// Makes a label of any text. Each ASCII control character becomes a blank. A text that is too long is cut between
+    /// two UTF-8 characters, and ends in "...".
+    ///
+    ///     locks.lock("edit:budget", {.label = kunci::LockLabel::fit("edited by " + user_name)});
+    [[nodiscard]] static constexpr LockLabel fit(std::string_view text) noexcept {
+        LockLabel label;
+        if (text.size() <= max_size) {
+            label.append_blanking(text);
+            return label;
+        }
+        constexpr std::string_view ellipsis = "...";
+        label.append_blanking({text.data(), start_of_character(text, max_size - ellipsis.size())});
+        label.append_blanking(ellipsis);
+        return label;
     }
 
     /// Returns the text. The view ends with this object.
@@ -45,6 +61,27 @@ class LockLabel {
         throw std::invalid_argument("kunci: label must have at most 200 bytes, and no control characters");
     }
 
+    [[nodiscard]] static constexpr bool is_control(char byte) noexcept {
+        return static_cast<unsigned char>(byte) < ' ' || byte == '\x7F';
+    }
+
+    /// Returns where the UTF-8 character begins that has the byte at `index`. In other text, it may return `index`.
+    [[nodiscard]] static constexpr std::size_t start_of_character(std::string_view text,
+                                                                  std::size_t index) noexcept {
+        constexpr std::size_t most_continuation_bytes = 3;
+        for (std::size_t back = 0; back <= most_continuation_bytes; ++back) {
+            const bool continues = (static_cast<unsigned char>(text[index - back]) & 0xC0U) == 0x80U;
+            if (!continues) return index - back;
+        }
+        return index;
+    }
+
+    /// REQUIRES: `text` fits.
+    constexpr void append_blanking(std::string_view text) noexcept {
+        for (const char each : text) bytes_[size_++] = is_control(each) ? ' ' : each;
+    }
+
+    // No `std::string`, because g++ 12 destroys a `{...}` twice if it stands in a `co_await` expression.
     std::uint8_t size_ = 0;
     std::array<char, max_size> bytes_ = {};
 };

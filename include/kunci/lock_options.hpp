@@ -25,7 +25,8 @@ struct LockOptions {
     TimeSpan ttl = std::chrono::seconds{30};
 
     /// How long to wait for a held lock, or for a server with a temporary failure. 0 or less means one
-    /// attempt. `TimeSpan::max()` means no limit.
+    /// attempt. `TimeSpan::max()` means no limit. For `lock()` of a `DistributedMutex`, a `RecursiveMutex` or a
+    /// `BatchMutex`, 0 means no limit too.
     ///
     /// A call can take longer than this:
     /// - The first attempt gets 100 ms even if the wait is shorter. With 0, only the limits under
@@ -114,9 +115,11 @@ struct LockOptions {
     /// the `LockToken` was rebuilt from its strings. `HiredisOptions::min_uptime` must cover `ttl` and this.
     TimeSpan lock_delay = std::chrono::nanoseconds{0};
 
-    /// Says who holds this lock, or why: `{.label = "edited by " + user}`. `LockOperations::holders()` and
-    /// `kunci status` show it. If it is empty, the lock has the `ClientOptions::label`. It has the same limits as that,
-    /// and must not be a secret either.
+    /// Says who holds this lock, or why. `LockOperations::holders()` and `kunci status` show it, so it must not be a
+    /// secret. If it is empty, the lock has the `ClientOptions::label`.
+    ///
+    /// A text with more than 200 bytes or with a control character throws `std::invalid_argument` while you build the
+    /// options. So pass a user's text through `LockLabel::fit()`.
     LockLabel label = {};
 };
 

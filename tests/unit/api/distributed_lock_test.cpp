@@ -138,6 +138,25 @@ TEST(DistributedLock, copies_the_label_of_a_call_and_refuses_a_bad_one) {
     static_assert(kunci::LockLabel{"known early"}.view() == "known early");
 }
 
+TEST(LockLabel, fit_keeps_a_valid_text_and_blanks_control_characters) {
+    const std::string longest(kunci::LockLabel::max_size, 'x');
+    EXPECT_EQ(kunci::LockLabel::fit(longest).view(), longest);
+    EXPECT_EQ(kunci::LockLabel::fit({"a\tb\0c\x7F\r\n", 8}).view(), "a b c   ");
+    static_assert(kunci::LockLabel::fit({}).view().empty());
+}
+
+TEST(LockLabel, fit_cuts_a_long_text_between_two_characters) {
+    for (const std::string character : {"x", "\xC3\xA4", "\xE6\x96\x87", "\xF0\x9F\x94\x92"}) {
+        for (std::string text : {"", "a", "ab", "abc"}) {
+            while (text.size() + character.size() <= 197) text += character;
+            const std::string expected = text + "...";
+            while (text.size() <= kunci::LockLabel::max_size) text += character;
+            EXPECT_EQ(kunci::LockLabel::fit(text), kunci::LockLabel{expected});
+        }
+    }
+    EXPECT_EQ(kunci::LockLabel::fit(std::string(500, '\x80')).view(), std::string(197, '\x80') + "...");
+}
+
 TEST(DistributedLock, keeps_its_label_when_it_asks_again) {
     ModelBench bench{{.label = "web-3"}};
     const auto held = bench.stranger.acquire("k", {.ttl = 1s});
