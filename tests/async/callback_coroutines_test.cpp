@@ -79,6 +79,14 @@ Job try_for_ever(CallbackLockClient& locks, int& failures) {
     }
 }
 
+Job hold_and_try_for_ever(CallbackLockClient& locks, std::stop_token& lost) {
+    const CallbackLockGuard held = co_await locks.lock("held", {.ttl = 2s, .wait_timeout = 1min});
+    lost = held.stop_token();
+    int failures = 0;
+    const Job inner = try_for_ever(locks, failures);
+    co_await std::suspend_always{};
+}
+
 template <typename Call>
 Job await_later(Call call) {
     static_cast<void>(co_await std::move(call));
@@ -121,6 +129,27 @@ TEST_F(CallbackCoroutines, that_always_try_again_do_not_keep_the_destructor) {
     const Job job = try_for_ever(*locks_, failures);
     locks_.reset();
     EXPECT_EQ(failures, 2);
+}
+
+TEST_F(CallbackCoroutines, that_the_destructor_never_resumes_let_their_locks_expire) {
+    make_client();
+    occupy("k");
+    std::stop_token lost;
+    const Job job = hold_and_try_for_ever(*locks_, lost);
+    ASSERT_TRUE(has_waiters("k"));
+    locks_.reset();
+    EXPECT_TRUE(is_freed("held"));
+    EXPECT_TRUE(poll_until([&] { return lost.stop_requested(); }, in_the_end));
+}
+
+TEST_F(CallbackCoroutines, that_end_with_the_client_leave_other_guards_alone) {
+    make_client();
+    occupy("k");
+    const CallbackLockGuard other = lock("other");
+    const Job job = hold(*locks_, "k");
+    locks_.reset();
+    EXPECT_THROW(job.finish_on(loop_), WaitCancelled);
+    EXPECT_TRUE(other.held());
 }
 
 TEST_F(CallbackCoroutines, that_are_destroyed_leave_the_queue) {

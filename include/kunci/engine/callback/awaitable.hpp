@@ -28,7 +28,7 @@ class [[nodiscard]] Awaitable {
 
     /// A coroutine that is destroyed while it waits cancels its call. A release happens even if it was never awaited.
     ~Awaitable() {
-        if (call_) call_->discard();
+        if (call_) call_->dispatcher().discard(*call_);
         if (request_.dispatcher && request_.operation)
             request_.dispatcher->release_without_callback(*request_.operation);
     }
@@ -45,8 +45,9 @@ class [[nodiscard]] Awaitable {
         const std::stop_token cancel = std::move(cancel_);
         const auto call = std::make_shared<ResumingCall>(std::move(request_), Resume{this, coroutine});
         call_ = call;
-        if (ResumingCall::start(call, cancel) == Start::too_late)
-            throw WaitCancelled{"kunci: the lock client was destroyed"};
+        const Start outcome = ResumingCall::start(call, cancel);
+        if (outcome == Start::too_late) throw WaitCancelled{"kunci: the lock client was destroyed"};
+        if (outcome == Start::dropped) call->dispatcher().stop_guards();
     }
 
     Result await_resume() {

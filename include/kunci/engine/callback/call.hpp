@@ -70,7 +70,7 @@ class Call final : public PendingCall {
         return outcome;
     }
 
-    void discard() noexcept { dispatcher_->discard(*this); }
+    [[nodiscard]] Dispatcher& dispatcher() const { return *dispatcher_; }
 
   private:
     struct Cancel {

@@ -8,6 +8,7 @@
 #include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/asio/call.hpp>
+#include <kunci/engine/asio/operations.hpp>
 #include <kunci/engine/callback/private_loop.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/errc.hpp>
@@ -128,7 +129,15 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     void release_without_callback(const auto& operation) noexcept {
         if (is_inherited() || !operation.is_release()) return;
         const Lock lock{mutex_};
-        if (!is_closed_) asio_detail::release_without_handler(*client(), operation);
+        if (!is_closed_) asio_detail::start_without_handler(*client(), operation);
+    }
+
+    /// For a coroutine whose call was `dropped`. Its frame may stay for ever, and nothing tells its guards from others.
+    /// So all guards count as lost now, and their locks expire.
+    void stop_guards() noexcept {
+        const Lock lock{mutex_};
+        KUNCI_ASSERT(is_client_closed_);
+        if (!is_closed_) asio_detail::start_without_handler(*client(), asio_detail::ShutDown{});
     }
 
     /// Call when the engine has delivered the result.

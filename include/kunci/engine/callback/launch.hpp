@@ -5,9 +5,11 @@
 #include <kunci/engine/callback/call.hpp>
 
 #include <concepts>
+#include <cstddef>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <stdexcept>
 #include <stop_token>
 #include <type_traits>
 #include <utility>
@@ -23,6 +25,11 @@ concept TakesOptional = requires(Callback callback) {
     callback(CallbackError{}, {std::nullopt});
 };
 
+/// A pointer, or a wrapper such as `std::function`.
+template <typename Callback>
+concept MayBeEmpty =
+    std::constructible_from<Callback, std::nullptr_t> && std::constructible_from<bool, Callback&>;
+
 template <typename Result = void, typename Operation, typename Callback>
 void launch(Request<Operation> request, const std::stop_token& cancel, Callback callback) {
     using Value = typename Request<Operation>::Value;
@@ -34,6 +41,9 @@ void launch(Request<Operation> request, const std::stop_token& cancel, Callback 
     static_assert(std::is_constructible_v<Value, std::nullopt_t> || !TakesOptional<Callback>,
                   "kunci: this result is no optional, so a callback that takes one would find it set after a "
                   "failure; take the guard itself, or use try_lock()");
+    if constexpr (MayBeEmpty<Callback>) {
+        if (!static_cast<bool>(callback)) throw std::invalid_argument("kunci: the callback is empty");
+    }
     if constexpr (fits) {
         if (has_no_threads(request)) {
             std::invoke(std::move(callback), error_without_threads<Operation>(), Value{});
