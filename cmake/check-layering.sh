@@ -17,10 +17,11 @@ tasks      | engine/tasks/*                           | connection protocol inte
 threads    | engine/threads/* driver/*                | connection protocol interface tasks
 loop       | engine/loop/*                            | connection protocol interface tasks
 factory    | engine/*factory.hpp engine/*definitions.hpp | interface tasks threads loop
-redis      | engine/redis/* adapters/hiredis/options.hpp adapters/hiredis/*url*.hpp | connection interface
-callback   | callback.hpp adapters/callback/* engine/callback/* | connection interface threads adapters api
-admin      | admin.hpp adapters/admin/* engine/admin/* | connection protocol interface redis adapters
-adapters   | adapters/* engine/asio/* asio.hpp boost_*.hpp hiredis.hpp src.hpp | connection interface factory redis api
+urls       | adapters/hiredis/options.hpp adapters/hiredis/*url*.hpp | connection
+redis      | engine/redis/*                           | connection interface urls
+callback   | callback.hpp adapters/callback/* engine/callback/* | connection interface threads urls adapters api
+admin      | admin.hpp adapters/admin/* engine/admin/* | connection protocol interface urls redis adapters
+adapters   | adapters/* engine/asio/* asio.hpp boost_*.hpp hiredis.hpp src.hpp | connection interface factory urls redis api
 testing    | testing/* testing.hpp                    | connection protocol interface threads factory api
 api        | impl/* +([a-z_]).hpp                     | connection interface factory
 '

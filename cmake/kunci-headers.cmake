@@ -26,4 +26,6 @@ endfunction()
 
 kunci_take_headers(KUNCI_EVENT_LOOP_HEADERS "asio\\.hpp|boost_|adapters/asio/net\\.hpp|adapters/boost_|(adapters/|engine/)?callback")
 kunci_take_headers(KUNCI_HIREDIS_TLS_HEADERS "engine/redis/tls/")
-kunci_take_headers(KUNCI_HIREDIS_HEADERS "hiredis\\.hpp|adapters/hiredis/|engine/redis/|(adapters/|engine/)?admin")
+# URLs and their options stay in the core, because the clients for event loops take them.
+kunci_take_headers(KUNCI_HIREDIS_HEADERS
+    "hiredis\\.hpp|adapters/hiredis/(clients|connection|definitions)|engine/redis/|(adapters/|engine/)?admin")

@@ -39,10 +39,10 @@ int main(int argc, char** argv) {
         if (thrown) std::rethrow_exception(thrown);
     };
     asio::io_context context;
-    kunci::AsyncDistributedLock locks{context.get_executor(), kunci::HiredisConnection{url}};
+    kunci::AsyncDistributedLock locks{context.get_executor(), url};
     asio::co_spawn(context, daily_job(locks), rethrow);
     // [/client]
-    kunci::AsyncDistributedLock other_machine{context.get_executor(), kunci::HiredisConnection{url}};
+    kunci::AsyncDistributedLock other_machine{context.get_executor(), url};
     asio::co_spawn(context, daily_job(other_machine), rethrow);
     context.run();
     return jobs_done == 1 ? 0 : 1;

@@ -17,7 +17,7 @@ using namespace std::chrono_literals;
 int main(int argc, char** argv) {
     const char* url = argc > 1 ? argv[1] : "redis://127.0.0.1:6379/0";
     asio::io_context context;
-    kunci::AsyncDistributedLock locks{context.get_executor(), kunci::HiredisConnection{url}};
+    kunci::AsyncDistributedLock locks{context.get_executor(), url};
 
     // A future is for another thread. This program has only one, so it runs the loop until the future is ready.
     std::future<kunci::AsyncLockGuard> future = locks.lock("report", {.ttl = 30s}, asio::use_future);

@@ -35,7 +35,7 @@ asio::awaitable<void> consume(std::string queue) {
 int main(int argc, char** argv) {
     const char* url = argc > 1 ? argv[1] : "redis://127.0.0.1:6379/0";
     asio::io_context context;
-    kunci::AsyncDistributedLock locks{context.get_executor(), kunci::HiredisConnection{url}};
+    kunci::AsyncDistributedLock locks{context.get_executor(), url};
     asio::signal_set signals{context, SIGTERM, SIGINT};
     signals.async_wait([&](asio::error_code /*cancelled*/, int /*signal*/) {
         locks.shutdown([](std::error_code /*error*/, bool is_clean) {
@@ -45,7 +45,7 @@ int main(int argc, char** argv) {
 
     int exit_code = 0;
     const auto on_end = [&](const std::exception_ptr& thrown) {
-        signals.cancel();  // whatever ends a leader ends the service, or that would live on in silence
+        signals.cancel();  // if a leader fails, end the process; it would otherwise run on without leading
         try {
             if (thrown) std::rethrow_exception(thrown);
         } catch (const std::exception& error) {

@@ -82,7 +82,7 @@ class CheckoutCall final : public grpc::ServerUnaryReactor {
 // [service]
 class ShopService final : public shop::Shop::CallbackService {
   public:
-    explicit ShopService(const std::string& url) : locks_{kunci::HiredisConnection{url}} {}
+    explicit ShopService(const std::string& url) : locks_{url} {}
 
     grpc::ServerUnaryReactor* Checkout(grpc::CallbackServerContext* /*context*/, const shop::Cart* cart,
                                        shop::Receipt* receipt) override {

@@ -68,6 +68,17 @@ Task send_invoices(kunci::CallbackLockClient& locks, EventLoop& loop) {
 }
 // [/coroutine]
 
+// [token]
+Task keep_editing(kunci::CallbackLockClient& locks, EventLoop& loop) {
+    kunci::LockToken token = co_await locks.acquire("edit:budget", {.ttl = 10s});
+    // Without std::ref, the lock would be extended all the same, but `token` would keep its old lease.
+    const bool is_held = co_await locks.refresh(std::ref(token), 10min);
+    if (is_held && token.valid_until() > kunci::SteadyClock::now() + 5min) std::puts("time to edit");
+    co_await locks.release(token);
+    loop.quit();
+}
+// [/token]
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -76,7 +87,7 @@ int main(int argc, char** argv) {
     // [post]
     EventLoop loop;
     const auto post = [&loop](std::function<void()> function) { loop.post(std::move(function)); };
-    kunci::CallbackLockClient locks{kunci::HiredisConnection{url}, {}, post};
+    kunci::CallbackLockClient locks{url, {}, post};
 
     locks.try_lock("report", {},
                    [&](const kunci::CallbackError& error, std::optional<kunci::CallbackLockGuard> guard) {
@@ -89,6 +100,8 @@ int main(int argc, char** argv) {
     // [/post]
 
     send_invoices(locks, loop);
+    loop.run();
+    keep_editing(locks, loop);
     loop.run();
     return exit_code;
 }

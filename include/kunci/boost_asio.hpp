@@ -11,6 +11,8 @@
 #ifdef KUNCI_CAN_COMPILE
 #include <kunci/adapters/asio/clients.hpp>
 #include <kunci/adapters/boost_asio/net.hpp>
+#include <kunci/adapters/hiredis/from_urls.hpp>
+#include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/impl/any_options.hpp>
 #include <kunci/kunci.hpp>
 
@@ -23,15 +25,23 @@
 namespace kunci {
 inline namespace boost_asio {
 
-/// See `BasicAsyncDistributedLock`.
+/// A lock client for one Redis server, on an Asio executor. No call blocks. `BasicAsyncDistributedLock` has the
+/// details.
+///
+///     kunci::AsyncDistributedLock locks{context.get_executor(), "redis://127.0.0.1"};
+///     co_await locks.with_lock("report", {.ttl = 10s}, write_report());
 using AsyncDistributedLock = BasicAsyncDistributedLock<asio_detail::BoostAsio>;
-/// See `BasicAsyncRedlock`.
+/// A lock client for several independent Redis servers, on an Asio executor. It keeps working while a minority of the
+/// servers is down. `BasicAsyncRedlock` has the details.
 using AsyncRedlock = BasicAsyncRedlock<asio_detail::BoostAsio>;
-/// See `BasicAsyncLockOperations`.
+/// The functions of `AsyncDistributedLock` and `AsyncRedlock`. Code that only uses locks takes a reference to this
+/// class. `BasicAsyncLockOperations` has the details.
 using AsyncLockOperations = BasicAsyncLockOperations<asio_detail::BoostAsio>;
-/// See `BasicAsyncLockGuard`.
+/// Holds a lock on an event loop. The client refreshes the lock while the guard lives, and releases it afterwards.
+/// `BasicAsyncLockGuard` has the details.
 using AsyncLockGuard = BasicAsyncLockGuard<asio_detail::BoostAsio>;
-/// See `BasicAsyncMultiLockGuard`.
+/// Holds several locks on an event loop. All count as lost as soon as one of them is lost. `BasicAsyncMultiLockGuard`
+/// has the details.
 using AsyncMultiLockGuard = BasicAsyncMultiLockGuard<asio_detail::BoostAsio>;
 
 /// Creates an `AsyncDistributedLock` for one connection, and an `AsyncRedlock` for several. Throws like their
@@ -44,10 +54,31 @@ template <typename Named = std::nullptr_t, typename Servers = std::vector<Named>
     return asio_detail::make_lock_client<asio_detail::BoostAsio>(executor, std::move(servers),
                                                                  std::move(options));
 }
+
+/// Creates an `AsyncDistributedLock` for one URL, and an `AsyncRedlock` for several. `urls` is a vector, a braced list,
+/// or the text of a variable or a file. Include hiredis.hpp for this. Throws like their constructors.
+template <int = 0, typename Options = HiredisOptions>
+[[nodiscard]] std::unique_ptr<AsyncLockOperations> make_lock_client(
+    const AsyncLockOperations::executor_type& executor, detail::Urls&& urls,
+    ClientOptions options = ClientOptions()) {
+    return asio_detail::make_lock_client<asio_detail::BoostAsio>(
+        executor, detail::connections_from(urls.all, Options()), std::move(options));
+}
+
+/// Creates an `AsyncDistributedLock` for one URL, and an `AsyncRedlock` for several, with options for each connection.
+template <int = 0, std::same_as<HiredisOptions> Options = HiredisOptions>
+[[nodiscard]] std::unique_ptr<AsyncLockOperations> make_lock_client(
+    const AsyncLockOperations::executor_type& executor, detail::Urls&& urls, const Options& connection,
+    ClientOptions options = ClientOptions()) {
+    return asio_detail::make_lock_client<asio_detail::BoostAsio>(
+        executor, detail::connections_from(urls.all, connection), std::move(options));
+}
+
 /// \private
 template <int = 0>
-KUNCI_REFUSED_URLS std::unique_ptr<AsyncLockOperations> make_lock_client(
-    const AsyncLockOperations::executor_type&, detail::AnyUrls, detail::AnyOptions = {});
+KUNCI_REFUSED_OPTIONS std::unique_ptr<AsyncLockOperations> make_lock_client(
+    const AsyncLockOperations::executor_type&, const detail::Urls&, detail::AnyOptions,
+    detail::AnyOptions = {});
 
 }  // namespace boost_asio
 }  // namespace kunci

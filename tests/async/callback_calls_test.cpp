@@ -46,6 +46,32 @@ TEST_F(CallbackCalls, report_a_busy_lock_as_an_error_of_lock_and_as_no_guard_of_
     EXPECT_FALSE(tried.take());
 }
 
+TEST_F(CallbackCalls, refuse_an_empty_callback_and_do_not_start) {
+    const std::function<void(const CallbackError&, CallbackLockGuard)> empty;
+    EXPECT_TRUE(mentions(words_of_refusal([&] { locks_->lock("k", {}, empty); }), "the callback is empty"));
+    CallbackLockGuard guard = lock("k", {.ttl = 5min});
+    void (*const null)(const CallbackError&, bool) = nullptr;
+    EXPECT_THROW(guard.release(null), std::invalid_argument);
+    EXPECT_TRUE(guard.held());
+}
+
+TEST_F(CallbackCalls, work_on_a_client_that_was_made_from_urls) {
+    locks_.emplace(server_.url(), ClientOptions{.key_prefix = "lock:one:", .operation_timeout = 10s},
+                   loop_.post());
+    const Answer<std::optional<LockToken>> acquired;
+    locks_->acquire("k", lasting, acquired);
+    loop_.run_one();
+    EXPECT_TRUE(acquired.take() && is_taken("one:k"));
+
+    const RedisServer second;
+    const RedisServer third;
+    locks_.emplace(server_.url() + ' ' + second.url() + ' ' + third.url());
+    server_.kill();
+    EXPECT_TRUE(lock("k").held());
+    EXPECT_TRUE(mentions(words_of_refusal([] { const CallbackLockClient none{""}; }), "is empty"));
+    EXPECT_THROW((CallbackLockClient{second.url(), {.min_uptime = -1s}}), std::invalid_argument);
+}
+
 TEST_F(CallbackCalls, report_the_words_of_the_server) {
     server_.command({"CONFIG", "SET", "maxmemory", "1"});
     const Answer<std::optional<CallbackLockGuard>> tried;

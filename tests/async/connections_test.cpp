@@ -30,6 +30,35 @@ TEST_F(AsyncConnections, a_dead_server_is_reported_as_the_blocking_client_does) 
     EXPECT_TRUE(loop_.runs_dry());
 }
 
+TEST_F(AsyncConnections, are_made_from_urls) {
+    AsyncDistributedLock single{loop_.executor(), server_.url(), {.key_prefix = "shop:"}};
+    const AsyncLockGuard guard = loop_.await(single.lock("k", sleepy));
+    EXPECT_EQ(server_.command({"GET", "shop:k"}).text(), guard.token().token());
+
+    const RedisServer second;
+    const RedisServer third;
+    const std::vector<std::string> urls{server_.url(), second.url(), third.url()};
+    AsyncRedlock quorum{loop_.executor(), urls, {}, unhurried};
+    const auto chosen = make_lock_client(loop_.executor(), urls, unhurried);
+    server_.kill();
+    EXPECT_TRUE(loop_.await(quorum.lock("a", sleepy)).held());
+    EXPECT_TRUE(loop_.await(chosen->lock("b", sleepy)).held());
+    EXPECT_TRUE(loop_.await(make_lock_client(loop_.executor(), second.url())->lock("c", sleepy)).held());
+}
+
+TEST_F(AsyncConnections, refuse_the_urls_and_options_that_a_blocking_client_refuses) {
+    const Executor executor = loop_.executor();
+    const std::string url = server_.url();
+    EXPECT_EQ(words_of_refusal([&] {
+                  const AsyncDistributedLock bad{executor, "http://a"};
+              }),
+              thrown_by<std::invalid_argument>([] { const RedisLock bad{"http://a"}; }).what());
+    EXPECT_THROW((AsyncDistributedLock{executor, url, {.min_uptime = -1s}}), std::invalid_argument);
+    EXPECT_THROW((AsyncRedlock{executor, url}), std::invalid_argument);
+    EXPECT_THROW(static_cast<void>(make_lock_client(executor, url, {.min_uptime = -1s})),
+                 std::invalid_argument);
+}
+
 TEST_F(AsyncConnections, an_idle_client_needs_one_attempt_after_a_restart) {
     warm_up(locks_);
     ASSERT_TRUE(loop_.runs_dry());

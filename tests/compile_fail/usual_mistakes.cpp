@@ -46,10 +46,10 @@ void use(kunci::LockOperations& locks, kunci::AsyncLockOperations& async, Servic
     const kunci::Redlock quorum{url};
 #elif MISTAKE == 7   // a Redlock takes a list
     const kunci::Redlock quorum{"redis://a", "redis://b", "redis://c"};
-#elif MISTAKE == 8   // this client takes connections
-    const kunci::AsyncDistributedLock other{executor, url};
-#elif MISTAKE == 9   // this client takes connections
-    const auto other = kunci::make_lock_client(executor, url);
+#elif MISTAKE == 8   // an option is in the wrong list
+    const kunci::AsyncDistributedLock other{executor, url, {.ttl = 30s}};
+#elif MISTAKE == 9   // an option is in the wrong list
+    const auto other = kunci::make_lock_client(executor, url, {.label = "a"}, {.min_uptime = 30s});
 #elif MISTAKE == 10  // a leader's work must take a std::stop_token
     locks.run_as_leader("k", {}, [] {});
 #elif MISTAKE == 11  // the work must be a function that takes nothing
@@ -64,10 +64,10 @@ void use(kunci::LockOperations& locks, kunci::AsyncLockOperations& async, Servic
     static_cast<void>(async.run_as_leader("k", {}, job()));
 #elif MISTAKE == 16  // an option is in the wrong list
     const auto other = kunci::make_lock_client(url, {.label = "a", .tls_ca_file = "ca.pem"});
-#elif MISTAKE == 17  // this client takes connections
-    const kunci::AsyncRedlock other{executor, urls};
-#elif MISTAKE == 18  // this client takes connections
-    const kunci::CallbackLockClient other{url};
+#elif MISTAKE == 17  // an option is in the wrong list
+    const kunci::AsyncRedlock other{executor, urls, {.label = "a", .min_uptime = 30s}};
+#elif MISTAKE == 18  // an option is in the wrong list
+    const kunci::CallbackLockClient other{url, {.ttl = 30s}};
 #elif MISTAKE == 19  // this result is no optional
     service.locks->lock("k", {},
                         [](const auto& /*error*/, std::optional<kunci::CallbackLockGuard> /*guard*/) {});
@@ -92,6 +92,18 @@ void use(kunci::LockOperations& locks, kunci::AsyncLockOperations& async, Servic
     auto made = kunci::make_lock_client({url, url, url}, {.label = "a"});
     made = kunci::make_lock_client({url}, {.min_uptime = 30s});
     made = kunci::make_lock_client(url, {});
+    const kunci::AsyncDistributedLock of_url{executor, url, {}};
+    const kunci::AsyncDistributedLock with_both{
+        executor, "redis://a", {.tls_ca_file = "ca.pem"}, {.label = "a"}};
+    const kunci::AsyncRedlock of_urls{executor, {"redis://a", "redis://b", "redis://c"}, {}};
+    const kunci::AsyncRedlock with_uptime{asio::make_strand(executor), urls, {.min_uptime = 30s}};
+    auto made_async = kunci::make_lock_client(executor, url, {});
+    made_async = kunci::make_lock_client(executor, {url, url, url}, {.min_uptime = 30s}, {.label = "a"});
+    const auto post = [](const auto& function) { function(); };
+    const kunci::CallbackLockClient plain{url, {}};
+    const kunci::CallbackLockClient posting{url, {}, post};
+    const kunci::CallbackLockClient labelled{urls, {}, {.label = "a"}};
+    const kunci::CallbackLockClient with_all{{url, url, url}, {.min_uptime = 30s}, {.label = "a"}, post};
     locks.run_as_leader("k", {}, [](const std::stop_token& /*step_down*/) {});
     locks.with_lock("k", {}, [] {});
     static_cast<void>(async.run_as_leader("k", {}, job));

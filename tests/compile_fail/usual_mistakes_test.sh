@@ -21,6 +21,10 @@ for each in "${mistakes[@]}"; do
     [[ $errors == *"${each#* }"* && $errors != *$'\n'* ]] || fail "$each: the compiler says: $said"
 done
 
+said=$("${@:2}" -fsyntax-only -x c++ - 2>&1 <<<'#include <kunci/callback.hpp>
+kunci::CallbackLockClient locks{"redis://a"};') && fail 'a URL without hiredis.hpp compiles'
+[[ $(grep -m 1 ': error: ' <<<"$said") == *'#include <kunci/hiredis.hpp>'* ]] || fail "without hiredis.hpp: $said"
+
 # An option that AnyOptions lacks could not be given to `DistributedLock locks{url, {...}}`.
 known=$(sed -n '/^struct AnyOptions/,/^};/p' "$include/impl/any_options.hpp" | grep -oE '\w+\{\}' | tr -d '{}')
 options=$(sed -nE '/^struct (Client|Hiredis|Lock)Options/,/^};/s/^    [^/ ].* (\w+) = .*/\1/p' \

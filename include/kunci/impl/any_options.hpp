@@ -1,9 +1,7 @@
 #pragma once
 
 #include <concepts>
-#include <string>
 #include <string_view>
-#include <vector>
 
 // For the overloads that only turn a usual mistake into one line from the compiler. They have no definition.
 //
@@ -19,10 +17,6 @@
     KUNCI_REFUSED(                                                                                           \
         "an option is in the wrong list, or has the wrong type: write {HiredisOptions}, {ClientOptions} as " \
         "two lists in this order, and pass ttl and other LockOptions to lock()")
-#define KUNCI_REFUSED_URLS                                                                                 \
-    KUNCI_REFUSED(                                                                                         \
-        "this client takes connections: write HiredisConnection{url}, or hiredis_connections(urls) for a " \
-        "vector")
 
 namespace kunci::detail {
 
@@ -32,10 +26,9 @@ struct Exactly {
     Exactly(const std::same_as<T> auto& /*value*/) {}
 };
 
-/// The same for a URL, or a vector of them.
-struct AnyUrls {
-    AnyUrls(const std::convertible_to<std::string_view> auto& /*url*/) {}
-    AnyUrls(const std::same_as<std::vector<std::string>> auto& /*urls*/) {}
+/// The same for a URL.
+struct AnyUrl {
+    AnyUrl(const std::convertible_to<std::string_view> auto& /*url*/) {}
 };
 
 struct Anything {

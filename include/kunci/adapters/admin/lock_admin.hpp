@@ -3,6 +3,7 @@
 #include <kunci/adapters/admin/types.hpp>
 #include <kunci/adapters/hiredis/clients.hpp>
 #include <kunci/adapters/hiredis/connections.hpp>
+#include <kunci/adapters/hiredis/from_urls.hpp>
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/connection/from_url.hpp>
@@ -85,14 +86,15 @@ class LockAdmin {
     /// Throws an `Error` if a server fails and locks could be missing, and `std::invalid_argument` for an invalid selection.
     [[nodiscard]] KUNCI_ADMIN_INLINE SelectedLocks select(const LockSelection& selection) const;
 
+    // NOLINTBEGIN(modernize-use-nodiscard): the result of an unconditional break is often of no interest
+
     /// Takes the lock `key` away from all its holders. Returns when it is free, or has gone to its first waiter.
     ///
     /// **That does not stop their work.** The lock first stays taken for 1.5 s, and a live holder may notice the loss only
     /// later: see `BreakOptions::notice`. A holder that has come since the start of the call keeps its lock.
     ///
     /// Throws an `Error` if too few servers answer. The lock may then be broken or not.
-    BreakResult break_lock(
-        std::string_view key) const {  // NOLINT(modernize-use-nodiscard): often of no interest
+    BreakResult break_lock(std::string_view key) const {
         return run_break(key, std::nullopt, BreakOptions());
     }
 
@@ -102,12 +104,15 @@ class LockAdmin {
         return run_break(key, tenure, BreakOptions());
     }
 
+    // The next overload is a template, so that `{}` stays an empty tenure.
+
     /// Breaks the lock `key` with another notice period: `break_lock("k", {.notice = BreakOptions::until_lease_ends})`.
-    template <int = 0>  // so that `{}` stays an empty tenure
-    BreakResult break_lock(std::string_view key,
-                           const BreakOptions& options) const {  // NOLINT(modernize-use-nodiscard)
+    template <int = 0>
+    BreakResult break_lock(std::string_view key, const BreakOptions& options) const {
         return run_break(key, std::nullopt, options);
     }
+
+    // NOLINTEND(modernize-use-nodiscard)
 
     /// Breaks only `tenure`, with another notice period.
     [[nodiscard]] BreakResult break_lock(std::string_view key, std::string_view tenure,

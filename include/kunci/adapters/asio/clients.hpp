@@ -1,6 +1,8 @@
 #pragma once
 
 #include <kunci/adapters/asio/lock_operations.hpp>
+#include <kunci/adapters/hiredis/from_urls.hpp>
+#include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/connection/async_connection.hpp>
 #include <kunci/engine/asio/callback_nodes.hpp>
@@ -10,6 +12,8 @@
 
 #include <concepts>
 #include <memory>
+#include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -42,7 +46,7 @@ template <typename C>
 /// A lock client for one Redis server, on an Asio executor. Its name in a program is `AsyncDistributedLock`. Its
 /// functions are those of `BasicAsyncLockOperations`.
 ///
-///     kunci::AsyncDistributedLock locks{context.get_executor(), kunci::HiredisConnection{"redis://127.0.0.1"}};
+///     kunci::AsyncDistributedLock locks{context.get_executor(), "redis://127.0.0.1"};
 ///     co_await locks.try_with_lock("daily-notif", {.ttl = 30s}, send_notifications());
 ///
 /// It has no thread while its event loop exists, except while a `HiredisConnection` connects. So a handler that blocks
@@ -64,9 +68,29 @@ class BasicAsyncDistributedLock : public BasicAsyncLockOperations<Net> {
         : BasicAsyncLockOperations<Net>{asio_detail::make_client<Net>(
               executor, asio_detail::only(std::move(connection)), false, std::move(options))} {}
 
+    /// Creates a client for the server at `url`. Include hiredis.hpp for this. Sends nothing to the server. Throws
+    /// `std::invalid_argument` if the URL or an option is invalid.
+    template <std::convertible_to<std::string_view> Url>
+    requires(!EventLoopConnection<Url>)
+        BasicAsyncDistributedLock(const typename Net::Executor& executor, const Url& url,
+                                  ClientOptions options = ClientOptions())
+        : BasicAsyncDistributedLock{executor, url, HiredisOptions(), std::move(options)} {}
+
+    /// Creates a client for the server at `url`, with options for the connection, such as those of TLS.
+    ///
+    ///     kunci::AsyncDistributedLock locks{executor, url, {.tls_ca_file = "ca.pem"}, {.key_prefix = "shop:"}};
+    template <std::convertible_to<std::string_view> Url,
+              std::same_as<HiredisOptions> Options = HiredisOptions>
+    BasicAsyncDistributedLock(const typename Net::Executor& executor, const Url& url,
+                              const Options& connection, ClientOptions options = ClientOptions())
+        : BasicAsyncLockOperations<Net>{asio_detail::make_client<Net>(
+              executor, detail::connections_from({std::string{std::string_view{url}}}, connection), false,
+              std::move(options))} {}
+
     /// \private
-    KUNCI_REFUSED_URLS BasicAsyncDistributedLock(const typename Net::Executor&, detail::AnyUrls,
-                                                 detail::AnyOptions = {});
+    template <typename = void>
+    KUNCI_REFUSED_OPTIONS BasicAsyncDistributedLock(const typename Net::Executor&, detail::AnyUrl,
+                                                    detail::AnyOptions, detail::AnyOptions = {});
     /// \private
     template <EventLoopConnection C, std::same_as<detail::AnyOptions> Options = detail::AnyOptions>
     KUNCI_REFUSED_OPTIONS BasicAsyncDistributedLock(const typename Net::Executor&, C, Options);
@@ -85,9 +109,26 @@ class BasicAsyncRedlock : public BasicAsyncLockOperations<Net> {
         : BasicAsyncLockOperations<Net>{
               asio_detail::make_client<Net>(executor, std::move(servers), true, std::move(options))} {}
 
+    /// Creates a client for the servers at `urls`: a vector, a braced list, or a text with several URLs. Include
+    /// hiredis.hpp for this. Sends nothing. Throws `std::invalid_argument` if a URL or an option is invalid, or unless
+    /// the number of servers is odd and from 3 to 31.
+    template <typename Options = HiredisOptions>
+    BasicAsyncRedlock(const typename Net::Executor& executor, detail::Urls&& urls,
+                      ClientOptions options = ClientOptions())
+        : BasicAsyncRedlock{executor, detail::connections_from(urls.all, Options()), std::move(options)} {}
+
+    /// Creates a client for the servers at `urls`, with options for each connection.
+    ///
+    ///     kunci::AsyncRedlock locks{executor, urls, {.min_uptime = 30s}};
+    template <std::same_as<HiredisOptions> Options = HiredisOptions>
+    BasicAsyncRedlock(const typename Net::Executor& executor, detail::Urls&& urls, const Options& connection,
+                      ClientOptions options = ClientOptions())
+        : BasicAsyncRedlock{executor, detail::connections_from(urls.all, connection), std::move(options)} {}
+
     /// \private
-    KUNCI_REFUSED_URLS BasicAsyncRedlock(const typename Net::Executor&, detail::AnyUrls,
-                                         detail::AnyOptions = {});
+    template <typename = void>
+    KUNCI_REFUSED_OPTIONS BasicAsyncRedlock(const typename Net::Executor&, const detail::Urls&,
+                                            detail::AnyOptions, detail::AnyOptions = {});
 };
 
 namespace asio_detail {

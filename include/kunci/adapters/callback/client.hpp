@@ -3,6 +3,8 @@
 #include <kunci/adapters/asio/clients.hpp>
 #include <kunci/adapters/callback/error.hpp>
 #include <kunci/adapters/callback/guard.hpp>
+#include <kunci/adapters/hiredis/from_urls.hpp>
+#include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/async_lock_options.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/connection/async_connection.hpp>
@@ -36,7 +38,7 @@ concept OneConnection = !std::same_as<C, CallbackLockClient> && PollableConnecti
 /// A lock client for any event loop, such as that of gRPC, Qt, libuv or Drogon. No call blocks. The functions behave
 /// like those of `LockOperations`.
 ///
-///     kunci::CallbackLockClient locks{kunci::HiredisConnection{"redis://127.0.0.1"}};
+///     kunci::CallbackLockClient locks{"redis://127.0.0.1"};
 ///     locks.lock("report", {.wait_timeout = 5s}, [](const kunci::CallbackError& error, kunci::CallbackLockGuard guard) {
 ///         if (!error) start_report(std::move(guard));
 ///     });
@@ -52,9 +54,12 @@ concept OneConnection = !std::same_as<C, CallbackLockClient> && PollableConnecti
 /// request ends the wait with `Errc::cancelled`. Until the callback begins, it also takes a granted lock back.
 ///
 /// A callback gets a `CallbackError` and the result, exactly once, also after an invalid key or option. A call throws
-/// only `std::bad_alloc`, and has then not started. Callbacks run one after the other on a thread of the client, and
-/// not inside the call. One that blocks delays other callbacks, but no refresh and no stop token. One that throws there
-/// ends the program. With a `Post`, callbacks run and coroutines resume wherever that sends them.
+/// only `std::bad_alloc`, or `std::invalid_argument` for an empty callback, and has then not started. An invalid label
+/// throws before the call, while you build the options: see `LockLabel::fit()`.
+///
+/// Callbacks run one after the other on a thread of the client, and not inside the call. A callback that blocks delays
+/// other callbacks, but no refresh and no stop token. A callback that throws on that thread ends the program. With a
+/// `Post`, callbacks run and coroutines resume wherever the `Post` sends them.
 ///
 /// Thread-safe: one object serves all threads and all keys. It has two threads, however many calls wait. In a forked
 /// child each call fails with `Errc::misconfigured`, and its callback runs inside the call.
@@ -64,22 +69,53 @@ class CallbackLockClient {
     /// client, and must not throw. If the loop only destroys the function, the lock in it is released.
     using Post = std::function<void(std::function<void()>)>;
 
+    // clang 14 fails if it tries to make a `Post` of a list such as `{.label = "a"}`, and it does so before it checks a
+    // concept. So a constructor with a `Post` in the third place either asks for `C::Poller`, or deduces that parameter.
+
+    /// Creates a client for the server at one URL, or a Redlock for several URLs, and starts its threads. `urls` is a
+    /// vector, a braced list, or the text of a variable or a file. Include hiredis.hpp for this. Sends nothing. Throws
+    /// `std::invalid_argument` if a URL or an option is invalid, and `std::system_error` if a thread cannot be started.
+    template <typename Options = HiredisOptions>
+    explicit CallbackLockClient(detail::Urls&& urls, ClientOptions options = ClientOptions())
+        : CallbackLockClient{std::move(urls), Options(), std::move(options), Post{}} {}
+
+    /// Creates a client for one URL or several, whose callbacks run wherever `post` sends them.
+    ///
+    ///     kunci::CallbackLockClient locks{url, {}, [&](std::function<void()> f) { loop.post(std::move(f)); }};
+    template <std::convertible_to<Post> Function, typename Options = HiredisOptions>
+    CallbackLockClient(detail::Urls&& urls, ClientOptions options, Function post)
+        : CallbackLockClient{std::move(urls), Options(), std::move(options), std::move(post)} {}
+
+    /// Creates a client for one URL or several, with options for each connection, such as those of TLS.
+    ///
+    ///     kunci::CallbackLockClient locks{url, {.tls_ca_file = "ca.pem"}, {.key_prefix = "shop:"}, post};
+    template <std::same_as<HiredisOptions> Options = HiredisOptions>
+    CallbackLockClient(detail::Urls&& urls, const Options& connection,
+                       ClientOptions options = ClientOptions(), Post post = {})
+        : CallbackLockClient{detail::connections_from(urls.all, connection), std::move(options),
+                             std::move(post)} {}
+
     /// Creates a client that owns `connection`, and starts its threads. Sends nothing to the server. Throws
     /// `std::invalid_argument` if an option is invalid, and `std::system_error` if a thread cannot be started.
-    template <callback_detail::OneConnection C>
+    template <callback_detail::OneConnection C, typename = typename C::Poller>
     explicit CallbackLockClient(C connection, ClientOptions options = ClientOptions(), Post post = {})
         : CallbackLockClient{asio_detail::only(std::move(connection)), std::move(options), std::move(post)} {}
 
-    /// The same for one server or several. It treats several as `Redlock` does, and throws like its constructor.
-    template <PollableConnection C>
+    /// Creates a client for one connection, or a Redlock for several, and starts its threads. Sends nothing. Throws
+    /// `std::invalid_argument` if an option is invalid, or if several servers are not an odd number from 3 to 31.
+    template <PollableConnection C, typename = typename C::Poller>
     explicit CallbackLockClient(std::vector<C> servers, ClientOptions options = ClientOptions(),
                                 Post post = {})
         : owner_{callback_detail::Dispatcher::make(std::move(servers), std::move(options), std::move(post))} {
     }
 
     /// \private
-    KUNCI_REFUSED_URLS explicit CallbackLockClient(detail::AnyUrls, detail::AnyOptions = {},
-                                                   detail::Anything = {});
+    template <typename = void>
+    KUNCI_REFUSED_OPTIONS CallbackLockClient(const detail::Urls&, detail::AnyOptions, detail::AnyOptions = {},
+                                             const Post& = {});
+    /// \private
+    template <std::convertible_to<Post> Function>
+    KUNCI_REFUSED_OPTIONS CallbackLockClient(const detail::Urls&, detail::AnyOptions, Function);
 
     CallbackLockClient(const CallbackLockClient&) = delete;
     CallbackLockClient& operator=(const CallbackLockClient&) = delete;
@@ -89,26 +125,38 @@ class CallbackLockClient {
     /// destroys the client, the others run or are posted inside the destructor.
     ///
     /// A call that a callback starts meanwhile is cancelled too. If its callback starts yet another, as a loop of
-    /// retries does, that one is never called back.
+    /// retries does, that third call is never called back. If a coroutine awaits it, the coroutine is never resumed,
+    /// and could keep guards for ever. All guards of the client then count as lost, and are no longer refreshed.
     ///
     /// It then waits for the releases: for 5 s at most, and for one `ClientOptions::operation_timeout` if the server
     /// hangs. Guards that still exist keep their locks and the threads, and the last of them waits instead.
     ~CallbackLockClient() { owner_->close_client(); }
 
-    /// Acquires the lock `key`. The result is a `CallbackLockGuard`, which holds nothing after a failure.
+    /// Acquires the lock `key`, and refreshes it while the guard lives. If the lock is still held after `wait_timeout`,
+    /// the error is `Errc::lock_held`. After a failure, the guard holds nothing.
+    ///
+    /// Callback: `void(const CallbackError&, CallbackLockGuard)`. A `std::stop_token` may stand before the callback.
+    /// Without a callback, the call is for `co_await`.
     template <typename... Last>
     auto lock(std::string_view key, const AsyncLockOptions& options = {}, Last&&... last) {
         return acquire_as<Guarded<CallbackLockGuard>>(key, options, {}, std::forward<Last>(last)...);
     }
 
-    /// Like `lock()`, but a lock that is still held after the wait is no failure. The result is an optional guard.
+    /// Acquires the lock `key` if it becomes free within `wait_timeout`, and refreshes it while the guard lives. A lock
+    /// that is still held is no failure: the callback gets no error and no guard.
+    ///
+    /// Callback: `void(const CallbackError&, std::optional<CallbackLockGuard>)`. A `std::stop_token` may stand before
+    /// the callback. Without a callback, the call is for `co_await`.
     template <typename... Last>
     auto try_lock(std::string_view key, const AsyncLockOptions& options = {}, Last&&... last) {
         return acquire_as<MaybeGuarded<CallbackLockGuard>>(key, options, {.may_be_held = true},
                                                            std::forward<Last>(last)...);
     }
 
-    /// Acquires all of `keys` or none. The result is a `CallbackMultiLockGuard`, which holds nothing after a failure.
+    /// Acquires all of `keys` or none. After a failure, the guard holds nothing.
+    ///
+    /// Callback: `void(const CallbackError&, CallbackMultiLockGuard)`. A `std::stop_token` may stand before the
+    /// callback. Without a callback, the call is for `co_await`.
     template <typename... Last>
     auto lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options = {},
                   Last&&... last) {
@@ -116,7 +164,11 @@ class CallbackLockClient {
                                                                     std::forward<Last>(last)...);
     }
 
-    /// Like `lock_all()`, but a lock that is still held after the wait is no failure. The result is an optional guard.
+    /// Acquires all of `keys` or none. A lock that is still held after `wait_timeout` is no failure: the callback gets
+    /// no error and no guard.
+    ///
+    /// Callback: `void(const CallbackError&, std::optional<CallbackMultiLockGuard>)`. A `std::stop_token` may stand
+    /// before the callback. Without a callback, the call is for `co_await`.
     template <typename... Last>
     auto try_lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options = {},
                       Last&&... last) {
@@ -124,49 +176,70 @@ class CallbackLockClient {
                                                                          std::forward<Last>(last)...);
     }
 
-    /// Acquires the lock `key`, and does not refresh it. The result is a `LockToken`, for a callback an optional one.
+    /// Acquires the lock `key` without a guard: you call `refresh()` and `release()` with the token. If the lock is
+    /// still held after `wait_timeout`, the error is `Errc::lock_held`.
+    ///
+    /// Callback: `void(const CallbackError&, std::optional<LockToken>)`. A `std::stop_token` may stand before the
+    /// callback. Without a callback, the call is for `co_await`, and gives a `LockToken`.
     template <typename... Last>
     auto acquire(std::string_view key, const AsyncLockOptions& options = {}, Last&&... last) {
         return acquire_as<asio_detail::AcquireToken, LockToken>(key, options, {.token = true},
                                                                 std::forward<Last>(last)...);
     }
 
-    /// Like `acquire()`, but a lock that is still held after the wait is no failure. The result is an optional token.
+    /// Acquires the lock `key` without a guard. A lock that is still held after `wait_timeout` is no failure: the
+    /// callback gets no error and no token.
+    ///
+    /// Callback: `void(const CallbackError&, std::optional<LockToken>)`. A `std::stop_token` may stand before the
+    /// callback. Without a callback, the call is for `co_await`.
     template <typename... Last>
     auto try_acquire(std::string_view key, const AsyncLockOptions& options = {}, Last&&... last) {
         return acquire_as<asio_detail::AcquireToken>(key, options, {.token = true, .may_be_held = true},
                                                      std::forward<Last>(last)...);
     }
 
-    /// Releases the lock of `token`, which is copied. The result is a `bool`: whether the lock was held until now.
+    /// Releases the lock of `token`. The token is copied and not updated; to have it updated, pass `std::ref(token)`.
+    /// The result says whether the lock was held until now.
+    ///
+    /// Callback: `void(const CallbackError&, bool was_held)`. Without a callback, the call is for `co_await`.
     template <typename... Callback>
     requires callback_detail::CallbackOrNone<Callback...>
     auto release(const LockToken& token, Callback&&... callback) {
         return use_token(token, std::nullopt, std::forward<Callback>(callback)...);
     }
-    /// The same for `std::ref(token)`, which is updated as by a blocking client. Keep the token, and leave it alone,
-    /// until the callback begins.
+    /// Releases the lock of `std::ref(token)`, and updates the token. Keep the token, and leave it alone, until the
+    /// callback begins. The result says whether the lock was held until now.
+    ///
+    /// Callback: `void(const CallbackError&, bool was_held)`. Without a callback, the call is for `co_await`.
     template <typename... Callback>
     requires callback_detail::CallbackOrNone<Callback...>
     auto release(std::reference_wrapper<LockToken> token, Callback&&... callback) {
         return use_token(token.get(), std::nullopt, std::forward<Callback>(callback)...);
     }
 
-    /// Extends the lock's remaining TTL to `ttl`. The result is a `bool`: whether the lock is still held. `token` is
-    /// copied, so only the server decides.
+    /// Extends the lock to `ttl`, but **does not update `token`**: its `valid_until()` keeps the old time. To get the
+    /// new lease, write `refresh(std::ref(token), ...)`. The result says whether the server still had the lock.
+    ///
+    /// Callback: `void(const CallbackError&, bool is_held)`. Without a callback, the call is for `co_await`.
     template <typename... Callback>
     requires callback_detail::CallbackOrNone<Callback...>
     auto refresh(const LockToken& token, TimeSpan ttl, Callback&&... callback) {
         return use_token(token, ttl, std::forward<Callback>(callback)...);
     }
-    /// The same for `std::ref(token)`, which gets the new lease. See `release()`.
+    /// Extends the lock of `std::ref(token)` to `ttl`, and writes the new lease into the token. Keep the token, and
+    /// leave it alone, until the callback begins. The result says whether the lock is still held.
+    ///
+    /// Callback: `void(const CallbackError&, bool is_held)`. Without a callback, the call is for `co_await`.
     template <typename... Callback>
     requires callback_detail::CallbackOrNone<Callback...>
     auto refresh(std::reference_wrapper<LockToken> token, TimeSpan ttl, Callback&&... callback) {
         return use_token(token.get(), ttl, std::forward<Callback>(callback)...);
     }
 
-    /// Finds out who holds the lock `key`. The result is a `LockHolders`, for a callback an optional one.
+    /// Finds out who holds the lock `key`, and how many wait for it.
+    ///
+    /// Callback: `void(const CallbackError&, std::optional<LockHolders>)`. A `std::stop_token` may stand before the
+    /// callback. Without a callback, the call is for `co_await`, and gives a `LockHolders`.
     template <typename... Last>
     auto holders(std::string_view key, Last&&... last) {
         const auto make = [&](const Engine& engine) {

@@ -2,8 +2,8 @@
 
 #include <kunci/adapters/hiredis/connection.hpp>
 #include <kunci/adapters/hiredis/connections.hpp>
+#include <kunci/adapters/hiredis/from_urls.hpp>
 #include <kunci/adapters/hiredis/options.hpp>
-#include <kunci/adapters/hiredis/url_list.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/connection/from_url.hpp>
 #include <kunci/distributed_lock.hpp>
@@ -11,11 +11,8 @@
 #include <kunci/lock_client.hpp>
 #include <kunci/redlock.hpp>
 
-#include <concepts>
-#include <initializer_list>
 #include <memory>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -35,14 +32,6 @@ Redlock(const std::vector<std::string>&, const First& = {}, const Second& = {}) 
 namespace detail {
 /// Stands for the connection of a Redlock whose URLs are in no list.
 struct WithoutList : HiredisConnection {};
-
-/// A parameter that needs a conversion. So a program's own `make_lock_client` is the better match.
-struct Urls {
-    Urls(const std::convertible_to<std::string_view> auto& text) : all{split_redis_urls(text)} {}
-    Urls(std::vector<std::string> urls) : all{std::move(urls)} {}
-    Urls(std::initializer_list<std::string> urls) : all{urls} {}
-    std::vector<std::string> all;
-};
 }  // namespace detail
 
 /// \private
@@ -56,17 +45,19 @@ class Redlock<detail::WithoutList> {
     explicit Redlock(const auto&...);
 };
 
-/// Short for `make_lock_client(hiredis_connections(urls), options)`.
+// The `int` keeps the next overloads out of `&make_lock_client<C>`. `Options` lets only a caller compile a Redlock.
+
+/// Creates a `DistributedLock` for one URL, and a `Redlock` for several. `urls` is a vector, a braced list, or the text
+/// of a variable or a file. Throws like their constructors.
 ///
 ///     std::unique_ptr<kunci::LockOperations> locks = kunci::make_lock_client("redis://127.0.0.1");
-// The `int` keeps these overloads out of `&make_lock_client<C>`. `Options` lets only a caller compile a Redlock.
 template <int = 0, typename Options = HiredisOptions>
 [[nodiscard]] std::unique_ptr<LockOperations> make_lock_client(detail::Urls&& urls,
                                                                ClientOptions options = ClientOptions()) {
     return kunci::make_lock_client(kunci::hiredis_connections(urls.all, Options()), std::move(options));
 }
 
-/// The same, with options for each connection.
+/// Creates a `DistributedLock` for one URL, and a `Redlock` for several, with options for each connection.
 template <int = 0, detail::OptionsFor<HiredisConnection> Options = HiredisOptions>
 [[nodiscard]] std::unique_ptr<LockOperations> make_lock_client(detail::Urls&& urls, const Options& connection,
                                                                ClientOptions options = ClientOptions()) {

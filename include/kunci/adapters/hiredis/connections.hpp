@@ -1,10 +1,9 @@
 #pragma once
 
 #include <kunci/adapters/hiredis/connection.hpp>
+#include <kunci/adapters/hiredis/from_urls.hpp>
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/adapters/hiredis/url_list.hpp>
-#include <kunci/adapters/hiredis/url_text.hpp>
-#include <kunci/connection/from_url.hpp>
 
 #include <concepts>
 #include <string>
@@ -13,10 +12,11 @@
 
 namespace kunci {
 
+// The parameters are deduced, so that a program's own function of this name is the more specialised one.
+
 /// Creates one connection for each of `urls`, all with the same `options`. None connects yet. `urls` is a vector of
 /// strings, or the text of a variable or a file, as `split_redis_urls()` reads it. Throws `std::invalid_argument` if
 /// there is no URL, or if the constructor of `HiredisConnection` does.
-// The parameters are deduced, so that a program's own function of this name is the more specialised one.
 template <typename Urls = std::vector<std::string>,
           std::convertible_to<HiredisOptions> Options = HiredisOptions>
 requires std::convertible_to<const Urls&, std::string_view> ||
@@ -26,9 +26,7 @@ requires std::convertible_to<const Urls&, std::string_view> ||
     if constexpr (std::convertible_to<const Urls&, std::string_view>) {
         return kunci::hiredis_connections(split_redis_urls(urls), options);
     } else {
-        const std::vector<std::string>& all = urls;
-        if (all.empty()) detail::refuse_url("is empty; expected one URL, or several for a Redlock");
-        return detail::connections_to<HiredisConnection, HiredisOptions>(all, options);
+        return detail::connections_from<HiredisOptions>(urls, options);
     }
 }
 

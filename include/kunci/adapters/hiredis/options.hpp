@@ -59,8 +59,8 @@ struct HiredisOptions {
     /// that is 0.
     TimeSpan unnamed_seventh = {};
 
-    /// Whether the server's certificate is checked. False has the same effect as
-    /// `tls_dangerously_accept_anybody`: either one switches the check off.
+    /// Do not use; it is kept for old programs. False has the same effect as `tls_dangerously_accept_anybody`:
+    /// either one switches the check of the server's certificate off.
     bool tls_verify = true;
 
     /// Accepts any server certificate; for experiments only. An attacker between client and server can then
