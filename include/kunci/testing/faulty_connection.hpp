@@ -7,16 +7,24 @@
 #include <kunci/detail/assert.hpp>
 #include <kunci/error.hpp>
 #include <kunci/testing/fault_plan.hpp>
+#include <kunci/testing/immediate_poller.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <chrono>
+#include <concepts>
 #include <memory>
 #include <optional>
 #include <string>
+#include <type_traits>
 #include <utility>
 
 namespace kunci::testing {
+
+namespace detail {
+template <typename C>
+concept RepliesAtOnce = std::same_as<typename C::Poller, ImmediatePoller<C>>;
+}  // namespace detail
 
 /// Wraps a connection and injects the faults of a `FaultPlan`. Other commands pass through unchanged.
 ///
@@ -28,9 +36,15 @@ namespace kunci::testing {
 /// command times out, its recall is sent on the wrapped connection. The recall is sent even if the command
 /// itself was dropped, but not if the link is cut. Meets the FailoverConnection requirements if `C` does: the
 /// listeners hear of each failover of the wrapped connection, even while the link is cut. Thread-safe.
+///
+/// Around an `InMemoryConnection`, it also serves the Asio clients and the callback client. They learn of a lost
+/// request or reply at once, as with a `FaultPlan` without a clock.
 template <Connection C>
 class FaultyConnection {
   public:
+    /// The type that PollableConnection requires. It is `void` if `C` could block an event loop.
+    using Poller = std::conditional_t<detail::RepliesAtOnce<C>, ImmediatePoller<FaultyConnection>, void>;
+
     /// Wraps `inner`. Faults that are added to `plan` later apply too.
     FaultyConnection(C inner, FaultPlan plan)
         : inner_{std::make_shared<C>(std::move(inner))}, plan_{std::move(plan)} {}
@@ -110,11 +124,11 @@ class FaultyConnection {
         });
     }
 
-    // Acts like an adapter that has no reply at the deadline. Without a clock, the deadline cannot pass, so
-    // this acts like a connection that broke earlier. That sends no recall, because the caller may retry.
+    // Acts like an adapter that has no reply at the deadline. Without a clock or a deadline, no time can
+    // run out, so this acts like a connection that broke earlier. That sends no recall, because the caller may retry.
     Outcome give_up(Deadline deadline, const Recall* recall) {
         ManualClock* clock = plan_.clock();
-        if (clock == nullptr) {
+        if (clock == nullptr || deadline == (Deadline::max)()) {
             return Fault::maybe_executed("faulty connection: lost before the reply came");
         }
         clock->advance_to(deadline);

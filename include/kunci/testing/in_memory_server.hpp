@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/clock.hpp>
+#include <kunci/connection/async_connection.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
@@ -8,6 +9,7 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/testing/immediate_calls.hpp>
+#include <kunci/testing/immediate_poller.hpp>
 #include <kunci/testing/model_redis.hpp>
 #include <kunci/time.hpp>
 
@@ -86,13 +88,15 @@ class SharedModel {
 
 }  // namespace detail
 
-/// A connection to an `InMemoryServer`. Meets the Connection, RecallingConnection and SubmittingConnection
-/// requirements. It replies at once, so no command is ever in flight or has to be recalled. Copies connect to
-/// the same server and keep it alive. Thread-safe.
+/// A connection to an `InMemoryServer`, for any lock client. Meets the Connection, RecallingConnection,
+/// SubmittingConnection and PollableConnection requirements. It replies at once, so no command is ever in flight or
+/// has to be recalled. Copies connect to the same server and keep it alive. Thread-safe.
 class InMemoryConnection {
   public:
     /// The type that SubmittingConnection requires.
     using Calls = ImmediateCalls<InMemoryConnection>;
+    /// The type that PollableConnection requires.
+    using Poller = ImmediatePoller<InMemoryConnection>;
 
     /// Executes `command` and returns the server's reply. Returns a `not_sent` fault instead if `deadline`
     /// has passed on the server's clock.
@@ -110,12 +114,16 @@ class InMemoryConnection {
     std::shared_ptr<detail::SharedModel> model_;
 };
 
-static_assert(RecallingConnection<InMemoryConnection> && SubmittingConnection<InMemoryConnection>);
+static_assert(RecallingConnection<InMemoryConnection> && SubmittingConnection<InMemoryConnection> &&
+              PollableConnection<InMemoryConnection>);
 
-/// An in-process Redis server for tests. It supports the commands of `ModelRedis`. Its keys expire by a clock
-/// that the test controls. It records the commands that it receives. Thread-safe.
+/// An in-process Redis server for tests. It supports the commands of `ModelRedis`. Its keys can expire by a
+/// clock that the test controls. It records the commands that it receives. Thread-safe.
 class InMemoryServer {
   public:
+    /// Creates an empty server whose keys expire in real time. That suits the Asio clients and the callback client,
+    /// which take no `ManualClock`.
+    InMemoryServer() : InMemoryServer{SystemClock::instance()} {}
     /// Creates an empty server. `clock` must outlive the server and all its connections.
     explicit InMemoryServer(Clock& clock) : model_{std::make_shared<detail::SharedModel>(clock)} {}
 
