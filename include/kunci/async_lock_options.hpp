@@ -11,20 +11,35 @@
 
 namespace kunci {
 
-/// The options for acquiring one lock without blocking. They are those of `LockOptions`, with the same
-/// defaults. There is no `own_refresher`, and no `cancel`: a cancellation slot or an argument does that.
+/// The options for acquiring one lock without blocking: `{.ttl = 10s, .wait_timeout = 2s}`. They have the same defaults
+/// and limits as those of `LockOptions`, which has the details. To cancel a wait, use a cancellation slot on Asio, or
+/// pass a `std::stop_token` to the callback client.
 struct AsyncLockOptions {
-    TimeSpan ttl = std::chrono::seconds{30};                  ///< See `LockOptions::ttl`.
-    TimeSpan wait_timeout = std::chrono::nanoseconds{0};      ///< See `LockOptions::wait_timeout`.
-    TimeSpan retry_interval = std::chrono::milliseconds{50};  ///< See `LockOptions::retry_interval`.
-    bool auto_refresh = true;                                 ///< See `LockOptions::auto_refresh`.
-    bool fencing = false;                                     ///< See `LockOptions::fencing`.
-    std::optional<TimeSpan> max_hold = std::nullopt;          ///< See `LockOptions::max_hold`.
-    TimeSpan hold_at_least = std::chrono::nanoseconds{0};     ///< See `LockOptions::hold_at_least`.
-    bool shared = false;                                      ///< See `LockOptions::shared`.
-    std::optional<std::int64_t> limit = std::nullopt;         ///< See `LockOptions::limit`.
-    TimeSpan lock_delay = std::chrono::nanoseconds{0};        ///< See `LockOptions::lock_delay`.
-    LockLabel label = {};                                     ///< See `LockOptions::label`.
+    /// How long the lock lives in Redis without a refresh. If the holder dies, other clients wait for up to this long.
+    TimeSpan ttl = std::chrono::seconds{30};
+    /// How long to wait for a held lock, or for a server with a temporary failure. 0 means one attempt, and
+    /// `TimeSpan::max()` means no limit.
+    TimeSpan wait_timeout = std::chrono::nanoseconds{0};
+    /// The longest pause between two polls of the lock while waiting. A release usually wakes the first waiter sooner.
+    TimeSpan retry_interval = std::chrono::milliseconds{50};
+    /// Whether the client refreshes the lock for as long as the guard lives. If false, the lock expires after `ttl`.
+    bool auto_refresh = true;
+    /// Whether the guard gets a `FencingToken`: a number that lets a resource reject the writes of earlier holders.
+    bool fencing = false;
+    /// How long after the acquire the client stops refreshing, so that a stuck holder loses its lock.
+    std::optional<TimeSpan> max_hold = std::nullopt;
+    /// The minimum time for which the lock stays taken, even after a release. It keeps a short scheduled job from
+    /// running on one machine after the other.
+    TimeSpan hold_at_least = std::chrono::nanoseconds{0};
+    /// Whether the caller is a reader, which holds the lock together with other readers. A writer leaves this false.
+    bool shared = false;
+    /// The most holders that the lock may have at once, which makes it a semaphore.
+    std::optional<std::int64_t> limit = std::nullopt;
+    /// How much longer than `ttl` the lock stays taken if its holder dies or is cut off. That gives the holder time to stop.
+    TimeSpan lock_delay = std::chrono::nanoseconds{0};
+    /// Says who holds the lock, for `holders()` and `kunci status`. A text with more than 200 bytes or with a control
+    /// character throws while you build the options, so pass a user's text through `LockLabel::fit()`.
+    LockLabel label = {};
 };
 
 // g++ 12 destroys a `{...}` twice if it stands in a `co_await` expression.

@@ -10,10 +10,11 @@
 
 namespace kunci {
 
-/// The options that apply to all locks of one lock client. Set them with designated initialisers:
-/// `{.key_prefix = "app:", .label = "worker-3"}`.
 // As a default argument, write `ClientOptions()`. g++ 12 destroys a `{}` twice if the call is in a `co_await` expression.
 // The same holds for each struct whose members have destructors.
+
+/// The options that apply to all locks of one lock client. Set them with designated initialisers:
+/// `{.key_prefix = "app:", .label = "worker-3"}`.
 struct ClientOptions {
     /// The text that precedes a lock's name in its Redis key. All clients that share a lock must use the same
     /// prefix. If it is empty, give locks and data different names: a plain SET overwrites the lock of that

@@ -212,8 +212,10 @@ struct Yielding {
 
 }  // namespace detail
 
+// `to_string` is a template, so that it also yields to a function that needs a conversion.
+
 /// Returns the name of the enumerator of `Errc`, such as "no_answer". It is "unknown" for any other number.
-template <typename = void>  // so that it also yields to a function that needs a conversion
+template <typename = void>
 [[nodiscard]] constexpr std::string_view to_string(detail::Yielding<Errc> code) noexcept {
     return detail::words_for(code.value).name;
 }
@@ -223,9 +225,10 @@ template <std::same_as<std::string_view> Name, typename Enum>
     return to_string<void>(value);
 }
 
-/// Returns the error category of `Errc`, whose name is "kunci".
-// Exported, so that all shared libraries of a program use one category. An error is created in the library
+// The category is exported, so that all shared libraries of a program use the same. An error is created in the library
 // that created the lock client, and may be compared in another.
+
+/// Returns the error category of `Errc`, whose name is "kunci".
 [[nodiscard, gnu::visibility("default"), gnu::noinline]] inline const std::error_category&
 error_category() noexcept {
     class Category final : public std::error_category {

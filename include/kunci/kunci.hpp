@@ -52,6 +52,7 @@
 /// | Folder     | Contents                                                                      |
 /// |------------|-------------------------------------------------------------------------------|
 /// | `detail/`  | small helpers, and what differs between systems                               |
+/// | `impl/`    | the private parts of the public classes                                       |
 /// | `scripts/` | the Lua scripts, which the engine sends and the model Redis recognises        |
 /// | `engine/`  | the state machines, what runs them, and the Redis client                      |
 

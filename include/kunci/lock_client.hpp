@@ -20,12 +20,13 @@ template <typename Vector, typename C = typename Vector::value_type>
 using ElementOf = std::enable_if_t<std::is_base_of_v<std::vector<C>, Vector>, C>;
 }  // namespace detail
 
+// The parameters are deduced whole, so that a program's own template of this name is the more specialised one.
+// `Named` is for a caller who names the type of the connections.
+
 /// Creates the lock client that a configuration asks for: a `DistributedLock` for one connection, and a `Redlock` for
 /// several. `servers` is a `std::vector`. Throws like their constructors.
 ///
 ///     std::unique_ptr<kunci::LockOperations> locks = kunci::make_lock_client(kunci::hiredis_connections(urls));
-// The parameters are deduced whole, so that a program's own template of this name is the more specialised one.
-// `Named` is for a caller who names the type of the connections.
 template <typename Named = std::nullptr_t, typename Servers = std::vector<Named>,
           std::convertible_to<ClientOptions> Options = ClientOptions,
           Connection C = detail::ElementOf<Servers>>

@@ -49,11 +49,12 @@ class BasicAsyncLockGuard {
         if (tenure_) client_->abandon(tenure_);
     }
 
-    /// See `LockGuard::held()`. It reads the clock, so it is right even after the event loop was blocked.
+    /// Returns true if the lock is certainly held at this instant. It stays false after a loss or a release. It reads
+    /// the clock, so it is right even after the event loop was blocked.
     [[nodiscard]] bool held() const { return remaining() > Duration::zero(); }
-    /// See `LockGuard::remaining()`.
+    /// Returns the time left of the lease, or 0 if the lock is not held.
     [[nodiscard]] Duration remaining() const { return tenure_ ? ask(&Tenure::remaining) : Duration::zero(); }
-    /// See `LockGuard::valid_until()`.
+    /// Returns the time until which the lock is certainly held. Each successful refresh moves it forward.
     [[nodiscard]] TimePoint valid_until() const {
         return tenure_ ? ask(&Tenure::valid_until) : (TimePoint::min)();
     }
@@ -63,19 +64,23 @@ class BasicAsyncLockGuard {
     [[nodiscard]] std::stop_token stop_token() const {
         return tenure_ ? ask(&Tenure::stop_token) : std::stop_token{};
     }
-    /// See `LockGuard::fencing_token()`.
+    /// Returns the number with which a resource can reject earlier holders. It is empty unless the option `fencing` was
+    /// set.
     [[nodiscard]] FencingToken fencing_token() const {
         return tenure_ ? tenure_->fencing_token() : FencingToken{};
     }
-    /// See `LockGuard::token()`. REQUIRES: the guard was given a lock, and was not moved from.
+    /// Returns the key and the secret of the lock. The token does not keep the lock alive. REQUIRES: the guard was
+    /// given a lock, and was not moved from.
     [[nodiscard]] LockToken token() const {
         KUNCI_ASSERT(tenure_ != nullptr);
         return ask(&Tenure::token);
     }
 
-    /// Releases the lock, as `LockGuard::release()` does. The result is a `bool`: whether the lock was held until
-    /// now. `BasicAsyncLockOperations` describes `token`. A cancellation ends the wait for the result, but not the
-    /// release. A default-constructed or moved-from guard has no executor, so bind its handler to one.
+    /// Releases the lock. The result says whether the lock was held until now. A cancellation ends the wait for the
+    /// result, but not the release. A default-constructed or moved-from guard has no executor, so bind its handler to
+    /// one.
+    ///
+    /// Handler: `void(std::error_code, bool was_held)`.
     template <typename Token = asio_detail::Throwing>
     auto release(Token&& token = {}) {
         return asio_detail::launch<Net>(client_, asio_detail::ReleaseGuard{tenure_},

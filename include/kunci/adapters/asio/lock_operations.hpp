@@ -78,14 +78,18 @@ class BasicAsyncLockOperations {
     /// exception. A failed release is only reported to the observer, and is repeated in the background.
     ///
     /// With a `std::error_code&`, the result is that of `try_with_lock()`, and any other exception of the work is still
-    /// thrown. With a completion token, the handler gets a `std::exception_ptr` first, as that of `co_spawn` does.
+    /// thrown. Handler: `void(std::exception_ptr, Result)`, or `void(std::exception_ptr)` for work without a result.
     template <typename Work, typename Token = Throwing>
     auto with_lock(std::string_view key, const AsyncLockOptions& options, Work&& work, Token&& token = {}) {
         return launch_scope(checked(key, options, {}), std::forward<Work>(work), std::forward<Token>(token));
     }
 
-    /// Like `with_lock()`, but a lock that is still held after the wait is no failure. The result says whether the
-    /// work has run: it is a `bool`, or an optional of what the work returns.
+    /// Acquires the lock `key` if it becomes free within `wait_timeout`, runs `work` as `with_lock()` does, and
+    /// releases the lock. A lock that is still held is no failure. The result says whether the work has run: it is a
+    /// `bool`, or an optional of what the work returns.
+    ///
+    /// Without `token`, the call is for `co_await`. Handler: `void(std::exception_ptr, std::optional<Result>)`, or
+    /// `void(std::exception_ptr, bool has_run)` for work without a result.
     template <typename Work, typename Token = Throwing>
     auto try_with_lock(std::string_view key, const AsyncLockOptions& options, Work&& work,
                        Token&& token = {}) {
@@ -95,8 +99,11 @@ class BasicAsyncLockOperations {
 
     // ---- with a guard: where no scope fits ------------------------------------------------------------
 
-    /// Acquires the lock `key`. The result is a `Guard`, which holds nothing after a failure. With a
-    /// `std::error_code&`, it is an optional one.
+    /// Acquires the lock `key`, and refreshes it while the guard lives. If the lock is still held after `wait_timeout`,
+    /// the error is `Errc::lock_held`. After a failure, the guard holds nothing. With a `std::error_code&`, the result
+    /// is an optional guard.
+    ///
+    /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, AsyncLockGuard)`.
     template <typename Token = Throwing>
     auto lock(std::string_view key, const AsyncLockOptions& options = {}, Token&& token = {}) {
         using Value = std::conditional_t<asio_detail::sets_error_code<Token>, std::optional<Guard>, Guard>;
@@ -104,7 +111,10 @@ class BasicAsyncLockOperations {
                       std::forward<Token>(token));
     }
 
-    /// Like `lock()`, but a lock that is still held after the wait is no failure. The result is an optional `Guard`.
+    /// Acquires the lock `key` if it becomes free within `wait_timeout`, and refreshes it while the guard lives. A lock
+    /// that is still held is no failure: the result is then empty.
+    ///
+    /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, std::optional<AsyncLockGuard>)`.
     template <typename Token = Throwing>
     auto try_lock(std::string_view key, const AsyncLockOptions& options = {}, Token&& token = {}) {
         return launch(asio_detail::AcquireGuard<Guard, std::optional<Guard>>{checked(key, options,
@@ -114,15 +124,23 @@ class BasicAsyncLockOperations {
 
     // ---- several keys at once -------------------------------------------------------------------------
 
-    /// Like `with_lock()`, for all of `keys`. They are acquired as by `lock_all()`. The work may take an
-    /// `AsyncMultiLockGuard&`. The loss of any key cancels it.
+    /// Acquires all of `keys` or none, runs `work` as `with_lock()` does, and releases the locks. The work may take an
+    /// `AsyncMultiLockGuard&`. The loss of any key cancels the work.
+    ///
+    /// Without `token`, the call is for `co_await`. Handler: `void(std::exception_ptr, Result)`, or
+    /// `void(std::exception_ptr)` for work without a result.
     template <typename Work, typename Token = Throwing>
     auto with_lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options, Work&& work,
                        Token&& token = {}) {
         return launch_scope(checked(keys, options, {}), std::forward<Work>(work), std::forward<Token>(token));
     }
 
-    /// Like `try_with_lock()`, for all of `keys`.
+    /// Acquires all of `keys` or none, runs `work`, and releases the locks. A lock that is still held after
+    /// `wait_timeout` is no failure. The result says whether the work has run: it is a `bool`, or an optional of what
+    /// the work returns.
+    ///
+    /// Without `token`, the call is for `co_await`. Handler: `void(std::exception_ptr, std::optional<Result>)`, or
+    /// `void(std::exception_ptr, bool has_run)` for work without a result.
     template <typename Work, typename Token = Throwing>
     auto try_with_lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options, Work&& work,
                            Token&& token = {}) {
@@ -130,9 +148,10 @@ class BasicAsyncLockOperations {
                                                        std::forward<Work>(work), std::forward<Token>(token));
     }
 
-    /// Acquires all of `keys` or none, as `LockOperations::lock_all()` does. The result is a `MultiGuard`, which holds
-    /// nothing after a failure. With a `std::error_code&`, it is an optional one. A failure or a cancellation does not
-    /// await the release of the keys that were taken, just as the destructor of a guard does not.
+    /// Acquires all of `keys` or none. After a failure, the guard holds nothing. With a `std::error_code&`, the result
+    /// is an optional guard. A failure or a cancellation does not await the release of the keys that were taken.
+    ///
+    /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, AsyncMultiLockGuard)`.
     ///
     /// g++ 12 rejects a list such as `{"a", "b"}` in a `co_await` expression, so name the vector first.
     template <typename Token = Throwing>
@@ -143,8 +162,11 @@ class BasicAsyncLockOperations {
         return launch(AcquireAll<Value>{checked(keys, options, {})}, std::forward<Token>(token));
     }
 
-    /// Like `lock_all()`, but a lock that is still held after the wait is no failure. The result is an optional
-    /// `MultiGuard`.
+    /// Acquires all of `keys` or none. A lock that is still held after `wait_timeout` is no failure: the result is then
+    /// empty.
+    ///
+    /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code,
+    /// std::optional<AsyncMultiLockGuard>)`.
     template <typename Token = Throwing>
     auto try_lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options = {},
                       Token&& token = {}) {
@@ -184,7 +206,11 @@ class BasicAsyncLockOperations {
 
     // ---- manually: with a token that may be stored and passed on --------------------------------------
 
-    /// Acquires the lock `key`. The result is a `LockToken`. In the forms that do not throw, it is an optional one.
+    /// Acquires the lock `key` without a guard: you call `refresh()` and `release()` with the `LockToken`. If the lock
+    /// is still held after `wait_timeout`, the error is `Errc::lock_held`. In the forms that do not throw, the result
+    /// is an optional token.
+    ///
+    /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, std::optional<LockToken>)`.
     template <typename Token = Throwing>
     auto acquire(std::string_view key, const AsyncLockOptions& options = {}, Token&& token = {}) {
         asio_detail::AcquireToken operation{checked(key, options, {.token = true})};
@@ -195,34 +221,45 @@ class BasicAsyncLockOperations {
         }
     }
 
-    /// Like `acquire()`, but a lock that is still held after the wait is no failure. The result is an optional
-    /// `LockToken`.
+    /// Acquires the lock `key` without a guard. A lock that is still held after `wait_timeout` is no failure: the
+    /// result is then empty.
+    ///
+    /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, std::optional<LockToken>)`.
     template <typename Token = Throwing>
     auto try_acquire(std::string_view key, const AsyncLockOptions& options = {}, Token&& token = {}) {
         return launch(asio_detail::AcquireToken{checked(key, options, {.token = true, .may_be_held = true})},
                       std::forward<Token>(token));
     }
 
-    /// Releases the lock of `tenure`. The result is a `bool`: whether the lock was held until now. The operation
-    /// updates `tenure`, so leave that alone until it has ended.
+    /// Releases the lock of `tenure`. The result says whether the lock was held until now. The operation updates
+    /// `tenure`, so keep it, and leave it alone, until the operation has ended.
+    ///
+    /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, bool was_held)`.
     template <typename Token = Throwing>
     auto release(LockToken& tenure, Token&& token = {}) {
         return launch(asio_detail::UseToken{tenure, std::nullopt}, std::forward<Token>(token));
     }
-    /// Releases the lock of a const token, which is copied.
+    /// Releases the lock of a const token, which is copied. The result says whether the lock was held until now.
+    ///
+    /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, bool was_held)`.
     template <typename Token = Throwing>
     auto release(const LockToken& tenure, Token&& token = {}) {
         return launch(asio_detail::UseToken{tenure, std::nullopt}, std::forward<Token>(token));
     }
 
-    /// Extends the lock's remaining TTL to `ttl`. The result is a `bool`: whether the lock is still held. The
-    /// operation updates `tenure`, so leave that alone until it has ended.
+    /// Extends the lock to `ttl`. The result says whether the lock is still held. The operation writes the new lease
+    /// into `tenure`, so keep it, and leave it alone, until the operation has ended.
+    ///
+    /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, bool is_held)`.
     template <typename Token = Throwing>
     auto refresh(LockToken& tenure, TimeSpan ttl, Token&& token = {}) {
         client_->engine().validate(ttl);
         return launch(asio_detail::UseToken{tenure, ttl}, std::forward<Token>(token));
     }
-    /// Refreshes the lock of a const token, which is copied. Only the server decides.
+    /// Extends the lock to `ttl`, but does not update the const token. The result says whether the server still had the
+    /// lock.
+    ///
+    /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, bool is_held)`.
     template <typename Token = Throwing>
     auto refresh(const LockToken& tenure, TimeSpan ttl, Token&& token = {}) {
         client_->engine().validate(ttl);
@@ -231,8 +268,11 @@ class BasicAsyncLockOperations {
 
     // ---- without taking a lock ------------------------------------------------------------------------
 
-    /// Finds out who holds the lock `key`. The result is a `LockHolders`. In the forms that do not throw, it is an
-    /// optional one. A cancellation ends it at once, and so does a `shutdown()` that begins meanwhile.
+    /// Finds out who holds the lock `key`, and how many wait for it. The result is a `LockHolders`, which is optional
+    /// in the forms that do not throw. A cancellation ends the call at once, and so does a `shutdown()` that begins
+    /// meanwhile.
+    ///
+    /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, std::optional<LockHolders>)`.
     template <typename Token = Throwing>
     auto holders(std::string_view key, Token&& token = {}) {
         asio_detail::ReadHolders operation = asio_detail::checked_read_of_holders(client_->engine(), key);
@@ -255,6 +295,8 @@ class BasicAsyncLockOperations {
     /// A lock stays taken until its holder lets go, so work can end safely in the rest of its lease. The operation
     /// waits for that, at most until the leases end. So first release a guard that no code watches. A cancellation
     /// ends only this wait.
+    ///
+    /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, bool has_released_all)`.
     template <typename Token = Throwing>
     auto shutdown(Token&& token = {}) {
         return launch(asio_detail::ShutDown{}, std::forward<Token>(token));

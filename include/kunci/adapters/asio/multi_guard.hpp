@@ -23,22 +23,27 @@ class BasicAsyncMultiLockGuard {
     /// Creates a guard that holds nothing.
     BasicAsyncMultiLockGuard() = default;
 
-    /// See `MultiLockGuard::held()`.
+    /// Returns true if all locks are certainly held at this instant. It stays false after a loss or a release. It reads
+    /// the clock, so it is right even after the event loop was blocked.
     [[nodiscard]] bool held() const { return all_.held(); }
-    /// See `MultiLockGuard::remaining()`.
+    /// Returns the time left of the shortest lease, or 0 unless all locks are held.
     [[nodiscard]] Duration remaining() const { return all_.remaining(); }
-    /// See `MultiLockGuard::valid_until()`.
+    /// Returns the time until which all locks are certainly held. Each successful refresh moves it forward.
     [[nodiscard]] TimePoint valid_until() const { return all_.valid_until(); }
-    /// Returns a token that is stopped when any of the locks is lost. See `BasicAsyncLockGuard::stop_token()`.
+    /// Returns a token that is stopped when any of the locks is lost, or the client is shut down. Stop callbacks must
+    /// not block.
     [[nodiscard]] std::stop_token stop_token() const { return all_.stop_token(); }
-    /// See `MultiLockGuard::fencing_token()`.
+    /// Returns the fencing token of the lock `key`. It is empty unless the option `fencing` was set. Throws
+    /// `std::invalid_argument` if `key` is not among the locks.
     [[nodiscard]] FencingToken fencing_token(std::string_view key) const {
         return tenure() ? static_cast<const detail::AsyncTenures&>(*tenure()).fencing_token_of(key)
                         : FencingToken{};
     }
 
-    /// Starts the releases of all locks in reverse order, and ends when all have ended. The result is a `bool`: whether
-    /// all were held until now. The first failure is reported. See `BasicAsyncLockGuard::release()`.
+    /// Starts the releases of all locks in reverse order, and ends when all have ended. The result says whether all
+    /// locks were held until now. The first failure is reported.
+    ///
+    /// Handler: `void(std::error_code, bool were_held)`.
     template <typename Token = asio_detail::Throwing>
     auto release(Token&& token = {}) {
         return all_.release(std::forward<Token>(token));

@@ -43,27 +43,32 @@ class BasicCallbackLockGuard {
     /// taken for a moment. Only the last guard of a destroyed client waits, in place of the client's destructor.
     ~BasicCallbackLockGuard() = default;
 
-    /// See `LockGuard::held()`.
+    /// Returns true if the lock is certainly held at this instant. It stays false after a loss or a release. It reads
+    /// the clock, so it is right even after the event loop was blocked.
     [[nodiscard]] bool held() const { return guard_.held(); }
-    /// See `LockGuard::remaining()`.
+    /// Returns the time left of the lease, or 0 if the lock is not held.
     [[nodiscard]] Duration remaining() const { return guard_.remaining(); }
-    /// See `LockGuard::valid_until()`.
+    /// Returns the time until which the lock is certainly held. Each successful refresh moves it forward.
     [[nodiscard]] TimePoint valid_until() const { return guard_.valid_until(); }
     /// Returns a token that is stopped when the lock is lost. A release does not stop it. Stop callbacks run on a
     /// thread of the client, and are never posted. They may block, but each one that does takes a thread.
     [[nodiscard]] std::stop_token stop_token() const { return guard_.stop_token(); }
-    /// See `LockGuard::fencing_token()`.
+    /// Returns the number with which a resource can reject earlier holders. It is empty unless the option `fencing` was
+    /// set.
     [[nodiscard]] FencingToken fencing_token() const requires(!IsMulti) { return guard_.fencing_token(); }
-    /// See `MultiLockGuard::fencing_token()`.
+    /// Returns the fencing token of the lock `key`. It is empty unless the option `fencing` was set. Throws
+    /// `std::invalid_argument` if `key` is not among the locks.
     [[nodiscard]] FencingToken fencing_token(std::string_view key) const requires IsMulti {
         return guard_.fencing_token(key);
     }
-    /// See `LockGuard::token()`. REQUIRES: the guard was given a lock, and was not moved from.
+    /// Returns the key and the secret of the lock. The token does not keep the lock alive. REQUIRES: the guard was
+    /// given a lock, and was not moved from.
     [[nodiscard]] LockToken token() const requires(!IsMulti) { return guard_.token(); }
 
-    /// Releases the lock, as `LockGuard::release()` does. The result is a `bool`: whether the lock was held until now.
-    /// Without a callback, the call is for `co_await`. The guard need not live until the result comes, so do not move it
-    /// into the callback.
+    /// Releases the lock. The result says whether the lock was held until now. The guard need not live until the result
+    /// comes, so do not move it into the callback.
+    ///
+    /// Callback: `void(const CallbackError&, bool was_held)`. Without a callback, the call is for `co_await`.
     ///
     /// A guard that is default-constructed, moved from, or the result of a failure has no client. Its callback runs
     /// inside this call.
@@ -92,9 +97,11 @@ class BasicCallbackLockGuard {
     AsioGuard guard_;
 };
 
-/// See `BasicCallbackLockGuard`.
+/// Holds a lock of a `CallbackLockClient`. The client refreshes the lock while the guard lives, and releases it
+/// afterwards. `BasicCallbackLockGuard` has the details.
 using CallbackLockGuard = BasicCallbackLockGuard<false>;
-/// See `BasicCallbackLockGuard`. The locks count as lost as soon as one of them is.
+/// Holds several locks of a `CallbackLockClient`. All count as lost as soon as one of them is lost.
+/// `BasicCallbackLockGuard` has the details.
 using CallbackMultiLockGuard = BasicCallbackLockGuard<true>;
 
 }  // namespace kunci
