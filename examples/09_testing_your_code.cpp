@@ -85,7 +85,7 @@ int main() {
 
     const auto holder = theirs.try_acquire("nightly-report", {.ttl = 30s});
     expect("while another runs it", nightly_report(ours), "skipped");
-    clock.advance(31s);  // the other one has died; no test sleeps
+    clock.advance(31s);  // the other holder has died; no test sleeps
     expect("after the other's lock has expired", nightly_report(ours), "reported");
 
     faults.cut_link();  // an outage, until mend_link()

@@ -42,7 +42,7 @@ void consume(const std::string& queue, const std::stop_token& step_down) {
 
 // [signals]
 void lead(kunci::LockOperations& locks, const std::string& queue, const std::stop_token& shutdown) {
-    struct EndsService {  // whatever ends a leader ends the service, or that would live on in silence
+    struct EndsService {  // if the leader fails, end the process; it would otherwise run on without leading
         ~EndsService() { ::kill(::getpid(), SIGTERM); }
     };
     const EndsService at_the_end;

@@ -38,6 +38,8 @@ set(examples
     34_nested_locks.cpp
     35_periodic_job.cpp
     36_recipes.cpp
+    37_free_plan.cpp
+    38_testing_async_code.cpp
     cron_worker.cpp)
 kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}" "*.cpp" ${examples}
     kunci/break/break.cpp kunci/break/break_many.cpp kunci/doctor/doctor.cpp kunci/main.cpp kunci/release.cpp
@@ -49,8 +51,8 @@ if(NOT TARGET kunci::hiredis)
 endif()
 
 if(NOT TARGET kunci_asio)
-    message(STATUS "kunci: no examples 18, 19, 23, 30 and 31, which need standalone Asio")
-    list(FILTER examples EXCLUDE REGEX "^(18|19|23|30|31)_")
+    message(STATUS "kunci: no examples 18, 19, 23, 30, 31 and 38, which need standalone Asio")
+    list(FILTER examples EXCLUDE REGEX "^(18|19|23|30|31|38)_")
 endif()
 include("${PROJECT_SOURCE_DIR}/cmake/kunci-find-boost.cmake")
 if(NOT TARGET kunci_boost_redis)
@@ -82,7 +84,7 @@ foreach(file IN LISTS examples)
     endif()
     kunci_add_program(${target} 20 ${file})
     set(label example)
-    if(name MATCHES "^(18|19|23|31)_")
+    if(name MATCHES "^(18|19|23|31|38)_")
         target_link_libraries(${target} PRIVATE kunci_asio)
     elseif(name MATCHES "^30_")
         target_link_libraries(${target} PRIVATE kunci_asio kunci_shop_proto)

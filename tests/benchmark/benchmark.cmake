@@ -1,7 +1,7 @@
 # The benchmarks. As tests they only have to run: what they measure, tests/benchmark/run prints.
 add_custom_target(kunci_benchmarks)
-set(benchmarks async breaking callbacks cluster distance failover handoff held hot idle kinds listing lone
-    quorum release service threads waiting)
+set(benchmarks async breaking callbacks cluster cost distance failover handoff held hot idle kinds listing
+    lone quorum release service threads waiting)
 if(TARGET kunci_command)
     list(APPEND benchmarks command)
 endif()

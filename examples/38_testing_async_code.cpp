@@ -1,0 +1,84 @@
+// Testing code that locks on Asio or with callbacks, without Redis.
+#include <kunci/asio.hpp>
+#include <kunci/callback.hpp>
+#include <kunci/testing.hpp>
+
+#include <asio/co_spawn.hpp>
+#include <asio/io_context.hpp>
+#include <asio/use_future.hpp>
+
+#include <cstdio>
+#include <functional>
+#include <future>
+#include <optional>
+#include <string>
+#include <system_error>
+#include <utility>
+
+namespace {
+
+/// The code under test, on Asio.
+asio::awaitable<std::string> nightly_report(kunci::AsyncLockOperations& locks) {
+    std::error_code error;
+    auto guard = co_await locks.try_lock("nightly-report", {}, error);
+    if (error) co_return "no lock service";
+    co_return guard ? "reported" : "skipped";
+}
+
+/// The same with callbacks.
+void start_report(kunci::CallbackLockClient& locks, std::function<void(std::string)> done) {
+    locks.try_lock("nightly-report", {},
+                   [done = std::move(done)](const kunci::CallbackError& error,
+                                            std::optional<kunci::CallbackLockGuard> guard) {
+                       if (error) return done("no lock service");
+                       done(guard ? "reported" : "skipped");
+                   });
+}
+
+int failures = 0;
+
+void expect(const std::string& what, const std::string& actual, const std::string& expected) {
+    std::printf("%s: %s\n", what.c_str(), actual.c_str());
+    if (actual != expected) ++failures;
+}
+
+void test_on_asio() {
+    // [asio]
+    kunci::testing::InMemoryServer server;  // its keys expire in real time
+    kunci::testing::FaultPlan faults;
+    asio::io_context context;
+    kunci::AsyncDistributedLock locks{context.get_executor(),
+                                      kunci::testing::FaultyConnection{server.connect(), faults}};
+    const auto run_report = [&] {
+        auto result = asio::co_spawn(context, nightly_report(locks), asio::use_future);
+        context.restart();
+        context.run();  // returns when the coroutine has ended, and its lock is released
+        return result.get();
+    };
+
+    expect("alone", run_report(), "reported");
+    server.command({"SET", "lock:nightly-report", "another machine"});
+    expect("while another machine runs it", run_report(), "skipped");
+    faults.cut_link();
+    expect("while Redis is down", run_report(), "no lock service");
+    // [/asio]
+}
+
+void test_with_callbacks() {
+    // [callbacks]
+    kunci::testing::InMemoryServer server;
+    std::promise<std::string> result;  // before the client, whose thread sets it
+    kunci::CallbackLockClient locks{server.connect()};
+
+    start_report(locks, [&](std::string outcome) { result.set_value(std::move(outcome)); });
+    expect("alone", result.get_future().get(), "reported");
+    // [/callbacks]
+}
+
+}  // namespace
+
+int main() {
+    test_on_asio();
+    test_with_callbacks();
+    return failures == 0 ? 0 : 1;
+}
