@@ -38,6 +38,8 @@ set(kunci_page_patterns cmake/*.md examples/*.md examples/*.svg examples/[0-9]*.
 list(TRANSFORM kunci_page_patterns PREPEND "${kunci_literal_root}/")
 file(GLOB_RECURSE kunci_pages CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}" ${kunci_page_patterns})
 kunci_install_tree(. "${kunci_doc_dir}" OPTIONAL FILES README.md ${kunci_pages})
+install(SCRIPT "${CMAKE_CURRENT_LIST_DIR}/remove-dead-links.cmake"
+    CODE "kunci_remove_dead_links([==[${kunci_doc_dir}]==] README.md ${kunci_pages})")
 install(FILES "${CMAKE_CURRENT_LIST_DIR}/check-guards.sh" DESTINATION "${kunci_package_dir}")
 
 # Not by file sets: CMake before 3.23 neither makes them, nor takes an include path from them. Where a target has one, an

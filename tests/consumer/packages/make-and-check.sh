@@ -22,16 +22,17 @@ check_modes() {
         $1 != mode')" ''
 }
 
-# The headers refer to pages and examples by their paths. The guide and the reference link to others.
+# The headers refer to pages and examples by their paths. No installed page has a dead link.
 check_pages() { # PREFIX
     local docs=$1/share/doc/kunci named page target
     named=$(grep -rhoE '(examples|include)/[[:alnum:]_/-]+\.(md|cpp)' "$1/include")
     for page in $named; do [ -s "$docs/$page" ] || fail "$1 lacks $page, to which a header refers"; done
-    for page in "$docs"/{examples,examples/guide,include/kunci,include/kunci/reference}/*.md; do
+    while read -r page; do
         while read -r _ target; do
             [[ $target == https://* || -e ${page%/*}/${target%%#*} ]] || fail "$page links to $target, which is not installed"
         done < <(links "$page")
-    done
+    done < <(find "$docs" -name '*.md')
+    grep -qF '](guide/locks.md)' "$docs/examples/README.md" || fail "$1 has lost a link that leads somewhere"
 }
 
 check_deb() { # PACKAGE ARCHITECTURE
