@@ -1,7 +1,10 @@
 #!/usr/bin/env bash
 # check-pages.sh FOLDER: checks every page of the project in FOLDER. Prints each offence as file:line.
 #
-# - The top README is short, and its first code comes early. No page is long, and no line is wide.
+# - The first code of the top README comes early. No line is wide, unless it is a row of a table.
+# - No page is much longer than it used to be. These limits are alarms: split a page that has two topics, and otherwise
+#   raise the limit. Never cut words that a reader needs.
+# - The guide links to each numbered example.
 # - Every page can be reached from the top README. Every link leads to a file, and to a heading if it names one.
 # - The line before a code block says how the code is tested:
 #       <!-- examples/00_hello.cpp [hello] -->   C++: it equals the lines between `// [hello]` and `// [/hello]`
@@ -14,9 +17,9 @@ export LC_ALL=C.UTF-8 # widths count characters
 source "$(dirname "${BASH_SOURCE[0]}")/markdown.sh"
 cd "$1"
 
-most_lines=140
+most_lines=200
 first_code_within=20
-most_lines_of_others=200
+most_lines_of_others=300
 most_columns=120
 promises=include/kunci/reference/promises.md
 
@@ -29,7 +32,7 @@ offend() {
 check_top_page() {
     local lines first_code
     lines=$(wc -l <README.md)
-    [ "$lines" -le "$most_lines" ] || offend "README.md:$lines: too long; it may have $most_lines lines"
+    [ "$lines" -le "$most_lines" ] || offend "README.md:$lines: longer than $most_lines lines; move a topic to a page, or raise the limit"
     first_code=$(grep -n -m 1 '^```' README.md | cut -d: -f1 || true)
     [ -n "$first_code" ] || offend "README.md:1: has no code"
     [ "${first_code:-0}" -le "$first_code_within" ] ||
@@ -39,10 +42,10 @@ check_top_page() {
 check_size() { # PAGE
     local line
     line=$(wc -l <"$1")
-    [ "$line" -le "$most_lines_of_others" ] || offend "$1:$line: too long; give each topic a page"
+    [ "$line" -le "$most_lines_of_others" ] || offend "$1:$line: longer than $most_lines_of_others lines; give each topic a page, or raise the limit"
     while IFS=: read -r line _; do
         offend "$1:$line: wider than $most_columns characters"
-    done < <(grep -nE "^.{$most_columns}." "$1")
+    done < <(grep -nE "^[^|].{$most_columns}" "$1")
 }
 
 # ---- code ----
@@ -127,6 +130,8 @@ follow_links() {
         [[ $target == '#'* ]] || path=$(realpath -m --relative-to=. "$(dirname "$1")/${target%%#*}")
         if [ ! -e "$path" ]; then
             offend "$1:$line: there is no $path"
+        elif [[ $path == examples/*.cpp && $1 == examples/* ]]; then
+            reached[$path]=yes
         elif [[ $path == *.md ]]; then
             [[ $target != *'#'* ]] || grep -qxF -- "${target#*#}" <<<"$(anchors "$path")" ||
                 offend "$1:$line: $path has no heading #${target#*#}"
@@ -155,6 +160,9 @@ while read -r page; do
     check_size "$page"
     check_code "$page"
 done <<<"$pages"
+for example in examples/[0-9]*.cpp; do
+    [[ ! -f $example || -n ${reached[$example]:-} ]] || offend "examples/README.md:1: the guide has no link to $example"
+done
 [ ! -f "$promises" ] || check_promises "$promises"
 
 [ "$offences" -eq 0 ] || exit 1

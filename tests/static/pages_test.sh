@@ -88,16 +88,18 @@ $source
 $code" 'the first code'
 refuses 'a long README' "$source
 $code
-$(lines 133)" 'it may have 140 lines'
+$(lines 193)" 'longer than 200 lines'
 
 good="$source
 $code"
-accepts 'a README of 140 lines' "$good
-$(lines 132)"
+accepts 'a README of 200 lines' "$good
+$(lines 192)"
 accepts 'a line of 120 characters, not bytes' "$good
 $(printf 'µ%.0s' {1..120})"
 refuses 'a wide line' "$good
 $(printf 'x%.0s' {1..121})" '9: wider than 120'
+accepts 'a wide row of a table' "$good
+| $(printf 'x%.0s' {1..121}) |"
 
 accepts 'shell code with its test' "$good
 <!-- tests/pages/make.sh -->
@@ -135,13 +137,21 @@ refuses 'a link to nothing on that page' "$good
 [other](examples/OTHER.md)" '1: there is no examples/gone.cpp'
 rm "$work/examples/OTHER.md"
 
-lines 200 >"$work/examples/OTHER.md"
-accepts 'a page of 200 lines' "$good
+lines 300 >"$work/examples/OTHER.md"
+accepts 'a page of 300 lines' "$good
 [other](examples/OTHER.md)"
-lines 201 >"$work/examples/OTHER.md"
+lines 301 >"$work/examples/OTHER.md"
 refuses 'a longer page' "$good
-[other](examples/OTHER.md)" '201: too long'
+[other](examples/OTHER.md)" '301: longer than 300'
 rm "$work/examples/OTHER.md"
+
+touch "$work/examples/01_job.cpp"
+refuses 'an example that the guide does not link to' "$good
+[job](examples/01_job.cpp)" 'no link to examples/01_job.cpp'
+echo '[job](01_job.cpp)' >"$work/examples/OTHER.md"
+accepts 'an example that it links to' "$good
+[other](examples/OTHER.md)"
+rm "$work"/examples/{OTHER.md,01_job.cpp}
 
 mkdir -p "$work/include/kunci/reference"
 printf '## %s\n' '1. Mutual exclusion' '2. Fairness' Limits >"$work/include/kunci/reference/promises.md"

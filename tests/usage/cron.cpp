@@ -1,4 +1,4 @@
-// Seed use case 1: a cron job fires on several servers; exactly one runs it, the others skip at once.
+// A cron job fires on several servers; exactly one runs it, the others skip at once.
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
