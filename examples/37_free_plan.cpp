@@ -14,7 +14,7 @@ namespace {
 // [frugal]
 void run_instance(const std::string& url, const std::stop_token& shutdown, const auto& lead) {
     kunci::RedisLock locks{url, {.hand_off = false, .heartbeat = false}};
-    locks.run_as_leader("leader", {.ttl = 5min, .retry_interval = 30s, .cancel = shutdown}, lead);
+    locks.run_as_leader("leader", {.ttl = 10min, .retry_interval = 1min, .cancel = shutdown}, lead);
 }
 // [/frugal]
 

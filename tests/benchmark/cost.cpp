@@ -6,11 +6,13 @@
 #include "support/monitor.hpp"
 #include "support/redis_server.hpp"
 
+#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <cstddef>
 #include <deque>
+#include <functional>
 #include <future>
 #include <iomanip>
 #include <iostream>
@@ -31,7 +33,8 @@ constexpr std::string_view usage =
 
 What a short lock, a busy lock, a leader and a standby cost their server. Requests are what clients send. Commands also
 include what the scripts call, as INFO counts them. Writes are the changes that count towards a snapshot. The bounds are
-for the commands. It takes six minutes, in which it mostly sleeps. --quick only shows that everything runs.
+for the commands. It also shows how the gaps of a busy lock lengthen waits. It takes eight minutes, in which it mostly
+sleeps. --quick only shows that everything runs.
 
 It starts redis-servers of its own.
 )";
@@ -98,6 +101,35 @@ Cost busy_lock(bool quick) {
     return cost_of(server, [&] { return await_turns(quick ? 50 : 2000); });
 }
 
+/// Prints how long eight threads wait, which hold one lock for 1 ms and ask again at once.
+void print_waits(std::size_t client_count, bool hand_off, bool quick) {
+    const test::RedisServer server;
+    std::deque<RedisLock> clients;
+    while (clients.size() < client_count)
+        clients.emplace_back(server.url(), ClientOptions{.hand_off = hand_off});
+    const TimePoint end = SteadyClock::now() + (quick ? 100ms : 10s);
+    std::mutex mutex;
+    std::vector<Duration> waits;
+    const auto take_turns = [&](LockOperations& locks) {
+        for (TimePoint start = SteadyClock::now(); start < end; start = SteadyClock::now()) {
+            const LockGuard guard = locks.lock("k", {.wait_timeout = 1min});
+            const std::lock_guard lock{mutex};
+            waits.push_back(SteadyClock::now() - start);
+            std::this_thread::sleep_for(1ms);
+        }
+    };
+    std::vector<std::jthread> threads;
+    while (threads.size() < 8)
+        threads.emplace_back(take_turns, std::ref(clients[threads.size() % client_count]));
+    threads.clear();
+    std::ranges::sort(waits);
+    const auto percentile = [&waits](std::size_t percent) {
+        return waits.at((waits.size() - 1) * percent / 100) / 1ms;
+    };
+    std::cout << "| " << client_count << " | " << (hand_off ? "true" : "false") << " | " << percentile(50)
+              << " | " << percentile(99) << " | " << percentile(100) << " |\n";
+}
+
 struct Service {
     std::string name;
     std::size_t instances = 1;
@@ -124,7 +156,7 @@ Cost idle_service(const Service& service, bool quick) {
     }
     std::this_thread::sleep_for(quick ? 100ms : 15s);  // a new standby asks more often
     return cost_of(server, [quick] {
-        const std::chrono::milliseconds time = quick ? 100ms : 5min;
+        const std::chrono::milliseconds time = quick ? 100ms : 400s;  // two refreshes with the longest ttl
         std::this_thread::sleep_for(time);
         return std::chrono::duration<double>{time} / 1min;
     });
@@ -139,19 +171,25 @@ bool measure(bool quick) {
     std::cout << std::fixed << std::setprecision(1)
               << "| for each lock | requests | commands | writes | bound |\n|---|---|---|---|---|\n";
     print("a short lock", short_lock({}), 4.4);
-    print("with a fencing token", short_lock({.fencing = true}), 11);
-    print("a reader", short_lock({.shared = true}), 22);
-    print("a turn of a busy lock", busy_lock(quick), 37);
+    print("with a fencing token", short_lock({.fencing = true}), 9.9);
+    print("a reader", short_lock({.shared = true}), 15.4);
+    print("a turn of a busy lock", busy_lock(quick), 36);
+
+    std::cout
+        << "\n| clients | hand_off | median wait, ms | 99th percentile | longest |\n|---|---|---|---|---|\n";
+    for (const std::size_t clients : {1U, 4U}) {
+        for (const bool hand_off : {true, false}) print_waits(clients, hand_off, quick);
+    }
 
     const std::vector<Service> services{
-        {.name = "a leader", .bound = 265},
-        {.name = "a leader without heartbeat", .client = {.heartbeat = false}, .bound = 27},
-        {.name = "a leader and a standby", .instances = 2, .bound = 1250},
+        {.name = "a leader", .bound = 280},
+        {.name = "a leader without heartbeat", .client = {.heartbeat = false}, .bound = 28},
+        {.name = "a leader and a standby", .instances = 2, .bound = 1160},
         // The options of examples/37_free_plan.cpp.
         {.name = "both, for a free plan",
          .instances = 2,
          .client = {.hand_off = false, .heartbeat = false},
-         .lock = {.ttl = 5min, .retry_interval = 30s},
+         .lock = {.ttl = 10min, .retry_interval = 1min},
          .bound = free_plan_per_minute}};
     std::deque<std::future<Cost>> costs;
     for (const Service& each : services)
