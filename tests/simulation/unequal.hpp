@@ -145,10 +145,12 @@ class Unequal : Workload {
     }
 
     /// The slow client needs some round trips to subscribe, to join, to claim and to release. In a Redlock it needs
-    /// one more for the fencing token.
+    /// one more for the fencing token. It may also win too few servers there, and must then give them back. A client's
+    /// first such release takes five round trips, in which it finds out which commands the servers have.
     [[nodiscard]] Duration longest_wait(std::size_t number) const {
-        if (way_ == Way::slow_link)
-            return ((number == guest ? 9 : 5) + (world().servers > 1 ? 1 : 0)) * slow_trip;
+        const bool is_redlock = world().servers > 1;
+        if (way_ == Way::slow_link && number == guest) return (is_redlock ? 12 : 9) * slow_trip;
+        if (way_ == Way::slow_link) return (is_redlock ? 6 : 5) * slow_trip;
         return std::chrono::seconds{way_ == Way::barges ? 4 : 2};
     }
 
