@@ -77,6 +77,9 @@ foreach(part 1 2 3 4)
     add_simulation(scenarios_${part} 500 --scenarios --seed ${part}000)
 endforeach()
 
+# Seed 1261: the last command of a Redlock's release began a gap while the next caller had the lock.
+kunci_add_test(simulation.gap_after_a_late_release LABEL search COMMAND kunci_simulate --scenarios --seed 1261 --schedules 1)
+
 foreach(servers 1 3)
     foreach(workload IN ITEMS "ledger;100" "lone-caller;2000" "sharers;60" "turns;500"
             "unequal;80" "upkeep;200")

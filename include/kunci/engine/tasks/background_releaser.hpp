@@ -225,7 +225,7 @@ class BackgroundReleaser final {
     void on_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
         const protocol::ReleaseQueue::Progress progress = queue_.on_outcome(node, id, outcome, now);
         if (progress.lease == nullptr) return;
-        if (progress.may_be_free) lines_.note_release(progress.lease->key().view());
+        if (progress.may_be_free) lines_.note_background_release(progress.lease->key().view());
         const std::lock_guard lock{mutex_};
         owed_.note_outcome(*progress.lease);
         tell_followers(*progress.lease, progress.has_failed ? NodeSet::of(node) : NodeSet{});

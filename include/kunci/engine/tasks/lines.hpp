@@ -211,13 +211,7 @@ class Lines {
     void note_release(std::string_view key, bool handed_over = false) {
         // A clock that is still kept shows that nobody has waited behind this holder.
         gap_clocks_.forget(key);
-        if (present_ == 0) return;
-        ++releases_;
-        if (size_ == 0) return;
-        any_line_of(key, [&](protocol::Line& line) {
-            line.note_release(handed_over, clock_.now());
-            return false;
-        });
+        tell_of_release(key, [&](protocol::Line& line) { line.note_release(handed_over, clock_.now()); });
     }
 
     /// The same, if the release that `lease` has ended may have freed the lock.
@@ -225,6 +219,11 @@ class Lines {
         if (protocol::may_have_handed_over(lease)) recent_.note(lease.key().view(), 0, clock_.now());
         if (lease.release_state() != protocol::LeaseRelease::not_ours)
             note_release(lease.key().view(), protocol::has_handed_over(lease));
+    }
+
+    /// See `protocol::Line::note_background_release`.
+    void note_background_release(std::string_view key) {
+        tell_of_release(key, [&](protocol::Line& line) { line.note_background_release(clock_.now()); });
     }
 
     // ---- for the subscriber ------------------------------------------------------------------------------
@@ -252,6 +251,16 @@ class Lines {
     }
 
   private:
+    void tell_of_release(std::string_view key, const auto& tell) {
+        if (present_ == 0) return;
+        ++releases_;
+        if (size_ == 0) return;
+        any_line_of(key, [&](protocol::Line& line) {
+            tell(line);
+            return false;
+        });
+    }
+
     template <typename Predicate>
     [[gnu::noinline]] bool any_line_of(std::string_view key, Predicate is_so) {
         Table* table = table_.find();

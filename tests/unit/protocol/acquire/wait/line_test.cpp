@@ -201,6 +201,14 @@ TEST_F(BusyLineTest, passes_the_lock_on_at_once_within_a_period) {
     EXPECT_EQ(all_[2].reason, Reason::free_permit);
 }
 
+TEST_F(BusyLineTest, spends_no_gap_on_a_release_in_the_background) {
+    client_.now += 970ms;
+    client_.line->note_background_release(client_.now);
+    EXPECT_EQ(client_.line->own_gaps().ends_at(), (TimePoint::min)());
+    release_after(10ms);
+    EXPECT_EQ(all_[2].pause(), 57ms);
+}
+
 TEST_F(BusyLineTest, leaves_a_gap_after_a_period) {
     release_after(970ms);
     EXPECT_EQ(all_[2].pause(), 57ms);

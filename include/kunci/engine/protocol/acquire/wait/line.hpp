@@ -180,18 +180,18 @@ class Line {
         wake_first();
     }
 
-    /// Call when the client may have freed a permit. `handed_over`: that has gone to the queue.
+    /// Call when a holder of this client may have freed a permit. `handed_over`: that has gone to the queue.
     void note_release(bool handed_over, TimePoint now) {
         // A group gets its gaps from the server. A client without messages leaves none, as it has no part in the queue.
         if (limit_ == 1 && entry_.listens())
             handed_over ? own_gaps_.note_hand_over(now)
                         : own_gaps_.note_release(state_ != State::pausing, now);
-        if (handed_over && is_semaphore()) permits_.note_hand_over(entry_.exists(), now);
-        if (handed_over && entry_.exists() && entry_.listens()) return;
-        handed_over ? entry_.poller.note_queue() : permits_.note_release(limit_, now);
-        plan_.plan(Reason::own_release, now);  // also after a refusal that is on its way
-        wake_first();
+        note_freed_permit(handed_over, now);
     }
+
+    /// Call when a release in the background may have freed a permit. That begins no gap. It may be the last command
+    /// of an earlier release, and the gap would then pass while the line's next member has the lock.
+    void note_background_release(TimePoint now) { note_freed_permit(false, now); }
 
   private:
     enum class State : std::uint8_t {
@@ -204,6 +204,14 @@ class Line {
     static constexpr TimePoint never = (TimePoint::max)();
 
     [[nodiscard]] bool is_semaphore() const { return kunci::detail::is_semaphore(limit_); }
+
+    void note_freed_permit(bool handed_over, TimePoint now) {
+        if (handed_over && is_semaphore()) permits_.note_hand_over(entry_.exists(), now);
+        if (handed_over && entry_.exists() && entry_.listens()) return;
+        handed_over ? entry_.poller.note_queue() : permits_.note_release(limit_, now);
+        plan_.plan(Reason::own_release, now);  // also after a refusal that is on its way
+        wake_first();
+    }
 
     // ---- the members -----------------------------------------------------------------------------------
 
