@@ -16,6 +16,7 @@ from rig import RECOVERY, Rig
 
 FAULTS_LAST = 25.0
 ALL_SERVED = 8.0  # the lease of a holder that was cut off, and then a turn for each
+ALL_SERVED_ON_REDLOCK = 12.0  # clients return to the server of their common queue after 10 s; then a turn for each
 LONGEST_HAND_OFF = 1.2  # a waiter that hears nothing polls once a second
 JITTERY = Delay(round_trip=0.04, jitter=0.04)
 
@@ -44,7 +45,8 @@ def writers_and_readers(rig: Rig, kind: type[Deployment], delay: Delay | None = 
     clients += rig.clients.rivals(hosts[:2], deployment.url(), "key", reader)
     await_each(clients, Kind.GRANT)
 
-    rig.expect_grants("all served after healing", clients, flap(rig, hosts, deployment), ALL_SERVED)
+    within = ALL_SERVED if kind is Single else ALL_SERVED_ON_REDLOCK
+    rig.expect_grants("all served after healing", clients, flap(rig, hosts, deployment), within)
     expect_most_holders(rig, clients, at_least=2)
     rig.expect_calls_in_time(clients, RIVAL.wait_timeout + RECOVERY)
 
