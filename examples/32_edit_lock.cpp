@@ -14,7 +14,8 @@ namespace {
 /// The token goes into the user's session. The editor's page refreshes it for as long as it is open.
 std::optional<kunci::LockToken> begin_editing(kunci::LockOperations& locks, const std::string& document,
                                               const std::string& user) {
-    return locks.try_acquire("edit:" + document, {.ttl = 2min, .label = kunci::LockLabel::fit(user)});
+    return locks.try_acquire("edit:" + document,
+                             {.ttl = 2min, .label = kunci::LockLabel::fit("user " + user)});
 }
 
 std::string banner(kunci::LockOperations& locks, const std::string& document) {
@@ -43,8 +44,8 @@ int main(int argc, char** argv) {
     const kunci::LockAdmin admin{url};
 
     // The first name has a tab, which no label may have.
-    std::optional<kunci::LockToken> first = begin_editing(locks, "budget", "user\t42");
-    if (!first || begin_editing(locks, "budget", "user 7")) return 1;
+    std::optional<kunci::LockToken> first = begin_editing(locks, "budget", "42\t(sales)");
+    if (!first || begin_editing(locks, "budget", "7")) return 1;
     std::printf("user 7 sees: %s\n", banner(locks, "budget").c_str());
 
     std::optional<kunci::LockStatus> row;
@@ -61,7 +62,7 @@ int main(int argc, char** argv) {
 
     if (locks.refresh(*first, 2min)) return 1;
     std::puts("user 42 is told that the lock is gone");
-    const std::optional<kunci::LockToken> second = begin_editing(locks, "budget", "user 7");
+    const std::optional<kunci::LockToken> second = begin_editing(locks, "budget", "7");
     if (!second || take_away(admin, row->key, row->tenure)) return 1;
     std::printf("a second click does no harm: %s\n", banner(locks, "budget").c_str());
     return locks.release(*second) ? 0 : 1;

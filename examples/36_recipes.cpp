@@ -38,7 +38,7 @@ std::vector<kunci::LockGuard> take_cores(kunci::LockOperations& locks, std::size
 /// Waits for one of 3 printers, and calls `print` with its number and a stop token.
 void with_any_printer(kunci::LockOperations& locks, const auto& print) {
     const auto permit = locks.lock("printers", {.wait_timeout = 1min, .limit = 3});
-    // All are busy only if the permit of a dead holder has expired before its printer. Further rounds wait for that.
+    // A dead holder's lock of a printer can outlast its permit. So after one try of each printer, wait for up to 60 s.
     for (int attempt = 0; attempt < 3 + 120; ++attempt) {
         const int number = attempt % 3;
         const auto work = [&](const std::stop_token& lost) { print(number, lost); };

@@ -10,6 +10,7 @@
 #include <cstdio>
 #include <functional>
 #include <future>
+#include <memory>
 #include <optional>
 #include <string>
 #include <system_error>
@@ -25,15 +26,20 @@ asio::awaitable<std::string> nightly_report(kunci::AsyncLockOperations& locks) {
     co_return guard ? "reported" : "skipped";
 }
 
-/// The same with callbacks.
+// [start]
+/// The code under test, with callbacks.
 void start_report(kunci::CallbackLockClient& locks, std::function<void(std::string)> done) {
-    locks.try_lock("nightly-report", {},
-                   [done = std::move(done)](const kunci::CallbackError& error,
-                                            std::optional<kunci::CallbackLockGuard> guard) {
-                       if (error) return done("no lock service");
-                       done(guard ? "reported" : "skipped");
-                   });
+    locks.try_lock(
+        "nightly-report", {},
+        [done = std::move(done)](const kunci::CallbackError& error,
+                                 std::optional<kunci::CallbackLockGuard> guard) {
+            if (error) return done("no lock service");
+            const bool has_reported = guard.has_value();
+            guard.reset();  // before `done`, or the caller's next try could find this guard in its way
+            done(has_reported ? "reported" : "skipped");
+        });
 }
+// [/start]
 
 int failures = 0;
 
@@ -67,11 +73,19 @@ void test_on_asio() {
 void test_with_callbacks() {
     // [callbacks]
     kunci::testing::InMemoryServer server;
-    std::promise<std::string> result;  // before the client, whose thread sets it
-    kunci::CallbackLockClient locks{server.connect()};
+    kunci::testing::FaultPlan faults;
+    kunci::CallbackLockClient locks{kunci::testing::FaultyConnection{server.connect(), faults}};
+    const auto run_report = [&] {
+        const auto result = std::make_shared<std::promise<std::string>>();  // the client's thread sets it
+        std::future<std::string> outcome = result->get_future();
+        start_report(locks, [result](std::string text) { result->set_value(std::move(text)); });
+        return outcome.get();
+    };
 
-    start_report(locks, [&](std::string outcome) { result.set_value(std::move(outcome)); });
-    expect("alone", result.get_future().get(), "reported");
+    expect("alone", run_report(), "reported");
+    expect("once more", run_report(), "reported");
+    faults.cut_link();
+    expect("while Redis is down", run_report(), "no lock service");
     // [/callbacks]
 }
 
