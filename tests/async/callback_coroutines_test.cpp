@@ -3,6 +3,7 @@
 
 #include <coroutine>
 #include <exception>
+#include <limits>
 #include <stop_token>
 #include <thread>
 #include <vector>
@@ -87,6 +88,30 @@ Job hold_and_try_for_ever(CallbackLockClient& locks, std::stop_token& lost) {
     co_await std::suspend_always{};
 }
 
+/// Holds two locks and waits for a third. Then it repeats the release of each, until that has succeeded or has failed
+/// `tries` times.
+Job wait_and_clean_up(CallbackLockClient& locks, int tries, bool& has_ended) {
+    std::vector<CallbackLockGuard> guards;
+    for (const char* key : {"a", "b", "k"}) {
+        try {
+            guards.push_back(co_await locks.lock(key, lasting));
+        } catch (const WaitCancelled&) {
+            break;
+        }
+    }
+    for (CallbackLockGuard& each : guards) {
+        for (int failures = 0; failures < tries;) {
+            try {
+                co_await each.release();
+                break;
+            } catch (const WaitCancelled&) {
+                ++failures;
+            }
+        }
+    }
+    has_ended = true;
+}
+
 template <typename Call>
 Job await_later(Call call) {
     static_cast<void>(co_await std::move(call));
@@ -142,14 +167,27 @@ TEST_F(CallbackCoroutines, that_the_destructor_never_resumes_let_their_locks_exp
     EXPECT_TRUE(poll_until([&] { return lost.stop_requested(); }, in_the_end));
 }
 
-TEST_F(CallbackCoroutines, that_end_with_the_client_leave_other_guards_alone) {
+TEST_F(CallbackCoroutines, that_clean_up_at_the_end_of_the_client_leave_other_guards_alone) {
     make_client();
     occupy("k");
     const CallbackLockGuard other = lock("other");
-    const Job job = hold(*locks_, "k");
+    bool has_ended = false;
+    const Job job = wait_and_clean_up(*locks_, 1, has_ended);
+    ASSERT_TRUE(has_waiters("k"));
     locks_.reset();
-    EXPECT_THROW(job.finish_on(loop_), WaitCancelled);
+    EXPECT_TRUE(has_ended);
+    EXPECT_TRUE(is_freed("a") && is_freed("b"));
     EXPECT_TRUE(other.held());
+}
+
+TEST_F(CallbackCoroutines, that_repeat_a_release_for_ever_do_not_keep_the_destructor) {
+    make_client();
+    occupy("k");
+    bool has_ended = false;
+    const Job job = wait_and_clean_up(*locks_, std::numeric_limits<int>::max(), has_ended);
+    ASSERT_TRUE(has_waiters("k"));
+    locks_.reset();
+    EXPECT_TRUE(is_freed("a"));
 }
 
 TEST_F(CallbackCoroutines, that_are_destroyed_leave_the_queue) {

@@ -102,6 +102,7 @@ void use(kunci::LockOperations& locks, kunci::AsyncLockOperations& async, Servic
     const auto post = [](const auto& function) { function(); };
     const kunci::CallbackLockClient plain{url, {}};
     const kunci::CallbackLockClient posting{url, {}, post};
+    const kunci::CallbackLockClient with_tls{url, {.tls_ca_file = "ca.pem"}, post};
     const kunci::CallbackLockClient labelled{urls, {}, {.label = "a"}};
     const kunci::CallbackLockClient with_all{{url, url, url}, {.min_uptime = 30s}, {.label = "a"}, post};
     locks.run_as_leader("k", {}, [](const std::stop_token& /*step_down*/) {});

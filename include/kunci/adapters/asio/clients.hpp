@@ -12,8 +12,6 @@
 
 #include <concepts>
 #include <memory>
-#include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -70,26 +68,23 @@ class BasicAsyncDistributedLock : public BasicAsyncLockOperations<Net> {
 
     /// Creates a client for the server at `url`. Include hiredis.hpp for this. Sends nothing to the server. Throws
     /// `std::invalid_argument` if the URL or an option is invalid.
-    template <std::convertible_to<std::string_view> Url>
-    requires(!EventLoopConnection<Url>)
-        BasicAsyncDistributedLock(const typename Net::Executor& executor, const Url& url,
-                                  ClientOptions options = ClientOptions())
-        : BasicAsyncDistributedLock{executor, url, HiredisOptions(), std::move(options)} {}
+    template <typename Options = HiredisOptions>
+    BasicAsyncDistributedLock(const typename Net::Executor& executor, detail::OneUrl&& url,
+                              ClientOptions options = ClientOptions())
+        : BasicAsyncDistributedLock{executor, std::move(url), Options(), std::move(options)} {}
 
     /// Creates a client for the server at `url`, with options for the connection, such as those of TLS.
     ///
     ///     kunci::AsyncDistributedLock locks{executor, url, {.tls_ca_file = "ca.pem"}, {.key_prefix = "shop:"}};
-    template <std::convertible_to<std::string_view> Url,
-              std::same_as<HiredisOptions> Options = HiredisOptions>
-    BasicAsyncDistributedLock(const typename Net::Executor& executor, const Url& url,
+    template <std::same_as<HiredisOptions> Options = HiredisOptions>
+    BasicAsyncDistributedLock(const typename Net::Executor& executor, detail::OneUrl&& url,
                               const Options& connection, ClientOptions options = ClientOptions())
         : BasicAsyncLockOperations<Net>{asio_detail::make_client<Net>(
-              executor, detail::connections_from({std::string{std::string_view{url}}}, connection), false,
-              std::move(options))} {}
+              executor, detail::connections_from({url.text}, connection), false, std::move(options))} {}
 
     /// \private
     template <typename = void>
-    KUNCI_REFUSED_OPTIONS BasicAsyncDistributedLock(const typename Net::Executor&, detail::AnyUrl,
+    KUNCI_REFUSED_OPTIONS BasicAsyncDistributedLock(const typename Net::Executor&, const detail::OneUrl&,
                                                     detail::AnyOptions, detail::AnyOptions = {});
     /// \private
     template <EventLoopConnection C, std::same_as<detail::AnyOptions> Options = detail::AnyOptions>

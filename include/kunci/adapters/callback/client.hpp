@@ -95,6 +95,12 @@ class CallbackLockClient {
         : CallbackLockClient{detail::connections_from(urls.all, connection), std::move(options),
                              std::move(post)} {}
 
+    /// Creates a client for one URL or several, with options for each connection. Its callbacks run wherever `post`
+    /// sends them.
+    template <std::convertible_to<Post> Function, std::same_as<HiredisOptions> Options = HiredisOptions>
+    CallbackLockClient(detail::Urls&& urls, const Options& connection, Function post)
+        : CallbackLockClient{std::move(urls), connection, ClientOptions(), std::move(post)} {}
+
     /// Creates a client that owns `connection`, and starts its threads. Sends nothing to the server. Throws
     /// `std::invalid_argument` if an option is invalid, and `std::system_error` if a thread cannot be started.
     template <callback_detail::OneConnection C, typename = typename C::Poller>
@@ -124,9 +130,9 @@ class CallbackLockClient {
     /// or is posted. So it waits for a callback that is running on the client's thread. If that callback is the one that
     /// destroys the client, the others run or are posted inside the destructor.
     ///
-    /// A call that a callback starts meanwhile is cancelled too. If its callback starts yet another, as a loop of
-    /// retries does, that third call is never called back. If a coroutine awaits it, the coroutine is never resumed,
-    /// and could keep guards for ever. All guards of the client then count as lost, and are no longer refreshed.
+    /// A call that a callback starts meanwhile is cancelled too. If its callback starts a third call, as a loop of
+    /// retries does, that call is never called back, unless it is a release. A coroutine that awaits such a call is never
+    /// resumed, and could keep its guards for ever. All guards of the client are then stopped, and no longer refreshed.
     ///
     /// It then waits for the releases: for 5 s at most, and for one `ClientOptions::operation_timeout` if the server
     /// hangs. Guards that still exist keep their locks and the threads, and the last of them waits instead.

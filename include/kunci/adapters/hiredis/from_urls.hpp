@@ -21,9 +21,17 @@ class HiredisConnection;
 
 namespace detail {
 
+// A parameter of these two types needs a conversion. So a program's own `make_lock_client` is the better match, and so is
+// the constructor of a class that inherits those of a client.
+
+/// One URL.
+struct OneUrl {
+    OneUrl(const std::convertible_to<std::string_view> auto& url) : text{std::string_view{url}} {}
+    std::string text;
+};
+
 /// One URL or several: a vector, a braced list, or a text as `split_redis_urls()` reads it.
 struct Urls {
-    // A parameter of this type needs a conversion. So a program's own `make_lock_client` is the better match.
     Urls(const std::convertible_to<std::string_view> auto& text) : all{split_redis_urls(text)} {}
     Urls(std::vector<std::string> urls) : all{std::move(urls)} {}
     Urls(std::initializer_list<std::string> urls) : all{urls} {}

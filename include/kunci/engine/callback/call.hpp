@@ -82,6 +82,7 @@ class Call final : public PendingCall {
     void start(detail::AsyncEngine& engine, const std::shared_ptr<detail::AsyncCall>& self) override {
         operation_->start(engine, self);
     }
+    [[nodiscard]] bool is_release() const override { return operation_ && operation_->is_release(); }
     void complete(bool /*at_once*/) override { dispatcher_->complete(*this); }
 
     void invoke(Handle owner) override {

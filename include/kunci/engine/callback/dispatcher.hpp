@@ -64,13 +64,16 @@ class PendingCall : public detail::AsyncCall {
     };
 
     virtual void start(detail::AsyncEngine& engine, const std::shared_ptr<detail::AsyncCall>& self) = 0;
+    [[nodiscard]] virtual bool is_release() const = 0;
     /// Runs the callback, and destroys it. `owner` is for a guard, and is null if there is none.
     virtual void invoke(Handle owner) = 0;
     /// Only destroys the callback.
     virtual void forget() noexcept = 0;
 
-    bool is_late_ = false;          // it has started while a destructor was waiting for the callbacks
-    Stage stage_ = Stage::created;  // guarded by the dispatcher's mutex
+    // 0, unless it has started while a destructor was waiting for the callbacks. Then it is one more than that of the call
+    // whose callback has started it.
+    int late_depth_ = 0;
+    Stage stage_ = Stage::created;                                // guarded by the dispatcher's mutex
     std::list<std::shared_ptr<PendingCall>>::iterator position_;  // in the list of its stage
 };
 
@@ -113,8 +116,9 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         const Lock lock{mutex_};
         KUNCI_ASSERT(call->stage_ == Stage::created);
         if (is_closed_) return Start::too_late;
-        if (is_dispatching_late_call_ && is_on_own_thread()) return Start::dropped;
-        call->is_late_ = is_draining_;
+        const int callers_depth = is_on_own_thread() ? dispatched_late_depth_ : 0;
+        if (callers_depth >= (call->is_release() ? deepest_late_release : 1)) return Start::dropped;
+        call->late_depth_ = is_draining_ ? callers_depth + 1 : 0;
         if (is_client_closed_ && call->acquires_for_handler) cancel_locked(*call, Canceller::destructor);
         const bool has_result = static_cast<bool>(call->error);
         if (!has_result) client()->begin([&](detail::AsyncEngine& engine) { call->start(engine, call); });
@@ -133,7 +137,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     }
 
     /// For a coroutine whose call was `dropped`. Its frame may stay for ever, and nothing tells its guards from others.
-    /// So all guards count as lost now, and their locks expire.
+    /// So all guards are stopped as by a shutdown, and their locks expire.
     void stop_guards() noexcept {
         const Lock lock{mutex_};
         KUNCI_ASSERT(is_client_closed_);
@@ -177,6 +181,9 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     }
 
   private:
+    /// Releases that follow each other are a clean-up, which should run to its end. So many are a loop of retries.
+    static constexpr int deepest_late_release = 100;
+
     [[nodiscard]] bool is_on_own_thread() const { return thread_.get_id() == std::this_thread::get_id(); }
 
     /// Cancels the calls that run or start, until each callback has run or is posted.
@@ -241,7 +248,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         Call call = ready_.front();
         call->stage_ = Stage::handed_over;
         handed_over_.splice(handed_over_.end(), ready_, call->position_);
-        const bool was_late = std::exchange(is_dispatching_late_call_, call->is_late_);
+        const int outer_depth = std::exchange(dispatched_late_depth_, call->late_depth_);
         lock.unlock();
         if (post_) {
             post_(posted(call));
@@ -250,7 +257,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         }
         call.reset();
         lock.lock();
-        is_dispatching_late_call_ = was_late;
+        dispatched_late_depth_ = outer_depth;
     }
 
     /// An event loop that ends may destroy the function, and never call it. The lock is then given back.
@@ -319,7 +326,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     std::list<Call> ready_;
     std::list<Call> handed_over_;
     bool is_dispatching_ = false;
-    bool is_dispatching_late_call_ = false;
+    int dispatched_late_depth_ = 0;  // of the call whose callback is running
     bool is_draining_ = false;
     bool is_client_closed_ = false;  // the client's destructor has begun
     bool is_closed_ = false;         // its guards are gone too, and so is the loop
