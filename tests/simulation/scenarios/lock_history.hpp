@@ -105,12 +105,19 @@ struct LockHistory {
         return longest;
     }
 
+    [[nodiscard]] static Duration longest_short_wait(const Callers& callers) {
+        using namespace std::chrono_literals;
+        if (callers.limit == 1) return 200ms;
+        return callers.limit == readers ? 1200ms : 500ms;
+    }
     /// Whether such calls begin with a try of their own, whoever waits already. A try is the shortest wait of all.
     [[nodiscard]] static bool has_short_waits(const Callers& callers) {
-        using namespace std::chrono_literals;
-        return callers.wait_timeout <= (callers.limit == 1         ? 200ms
-                                        : callers.limit == readers ? 1200ms
-                                                                   : 500ms);
+        return callers.wait_timeout <= longest_short_wait(callers);
+    }
+    /// Whether the call may have taken a free permit of a shared lock ahead of the queue, because the rest of its wait
+    /// was short.
+    [[nodiscard]] static bool may_have_hurried(const Call& call) {
+        return call.of->limit > 1 && call.call.to >= call.deadline() - longest_short_wait(*call.of);
     }
     /// Whether the call may have got the lock by its first try. That may need a probe, and the text of a script. A call
     /// whose line has had no result makes it shortly before its end.

@@ -71,7 +71,7 @@ namespace kunci::test::scenarios {
             for (; grant != lock.grants.end() && (*grant)->call.to < span.to - 2 * lock.round_trip; ++grant) {
                 const Call& other = **grant;
                 if (!lines.contains(line_of(other)) || lock.may_be_first_try(other) ||
-                    has_several_lines(other))
+                    LockHistory::may_have_hurried(other) || has_several_lines(other))
                     continue;
                 const auto [turn, is_first] = turn_at.try_emplace(line_of(other), other.call.to);
                 if (is_first || (other.of->limit == readers && other.call.from <= turn->second)) continue;
