@@ -27,7 +27,7 @@ void send_notifications(const std::stop_token& lost) {
 bool daily_job(kunci::LockOperations& locks) {
     return locks.try_with_lock("daily-notif", {.ttl = 30s, .hold_at_least = 10s},
                                [](const std::stop_token& lost) {
-                                   send_notifications(lost);  // the token stops if the lock is lost
+                                   send_notifications(lost);  // `lost` stops if the lock is lost
                                });
 }
 // [/daily_job]

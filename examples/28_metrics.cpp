@@ -49,7 +49,7 @@ class LockMetrics final : public kunci::Observer {
         using Seconds = std::chrono::duration<double>;
         if (event.kind == Kind::acquired) {
             waits_.Observe(Seconds{event.waited}.count());
-            if (!event.ends_tenure) held_.Increment();  // a token does not count as held
+            if (!event.ends_tenure) held_.Increment();  // a LockToken does not count as held
         } else if (event.ends_tenure) {
             holds_.Observe(Seconds{event.held_for}.count());
             held_.Decrement();

@@ -25,7 +25,7 @@ void send_digests(const std::stop_token& shutdown, kunci::LockOperations& locks,
                   const Send& send) {
     kunci::run_every(locks, "digest", period, {.cancel = shutdown}, [&](const std::stop_token& stop) {
         try {
-            send(stop);  // the token stops at the shutdown, or if the lock is lost
+            send(stop);  // `stop` stops at the shutdown, or if the lock is lost
         } catch (const std::exception& error) {
             std::fprintf(stderr, "no digest this time: %s\n", error.what());
         }
