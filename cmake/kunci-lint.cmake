@@ -50,7 +50,7 @@ foreach(file IN LISTS tidied)
     if(file MATCHES "examples/(02|11|18)_")
         set(mode --extra-arg=-UKUNCI_COMPILED)
     endif()
-    if(file MATCHES "examples/(18|31)_")
+    if(file MATCHES "examples/(18|31|38)_")
         # The analyzer of clang 14 takes the promise of a coroutine for uninitialised.
         list(APPEND mode --checks=-clang-analyzer-core.CallAndMessage)
     elseif(file MATCHES "examples/(19|20|23|30)_")
