@@ -3,6 +3,8 @@
 
 #include "judge.hpp"
 #include "program.hpp"
+#include "runs.hpp"
+#include "server_cost.hpp"
 #include "support/monitor.hpp"
 #include "support/redis_server.hpp"
 
@@ -50,15 +52,11 @@ struct Cost {
 
 /// Returns what happens on `server` during `action()`, divided by the result of `action()`.
 Cost cost_of(const test::RedisServer& server, const auto& action) {
-    const auto commands_so_far = [&server] {
-        const std::string info = server.command({"INFO", "stats"}).text();
-        return std::stod(std::string{info_field(info, "total_commands_processed").value()});
-    };
     test::Monitor monitor{server};
     const std::size_t writes_before = server.writes();
-    const double commands_before = commands_so_far();
+    const double commands_before = ServerCost{server}.commands;
     const double units = action();
-    const double commands = commands_so_far() - commands_before - 1;  // less the first INFO
+    const double commands = ServerCost{server}.commands - commands_before - 1;  // less the first INFO
     const auto writes = static_cast<double>(server.writes() - writes_before);
     auto requests = monitor.stop();
     std::erase_if(requests, [](const auto& words) { return words.front() == "INFO"; });
@@ -122,12 +120,9 @@ void print_waits(std::size_t client_count, bool hand_off, bool quick) {
     while (threads.size() < 8)
         threads.emplace_back(take_turns, std::ref(clients[threads.size() % client_count]));
     threads.clear();
-    std::ranges::sort(waits);
-    const auto percentile = [&waits](std::size_t percent) {
-        return waits.at((waits.size() - 1) * percent / 100) / 1ms;
-    };
-    std::cout << "| " << client_count << " | " << (hand_off ? "true" : "false") << " | " << percentile(50)
-              << " | " << percentile(99) << " | " << percentile(100) << " |\n";
+    std::cout << "| " << client_count << " | " << (hand_off ? "true" : "false") << " | "
+              << percentile(waits, 50) / 1ms << " | " << percentile(waits, 99) / 1ms << " | "
+              << std::ranges::max(waits) / 1ms << " |\n";
 }
 
 struct Service {
