@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
+
 #include <array>
 #include <concepts>
 #include <cstddef>
@@ -76,8 +78,8 @@ class LockLabel {
         return index;
     }
 
-    /// REQUIRES: `text` fits.
     constexpr void append_blanking(std::string_view text) noexcept {
+        KUNCI_ASSERT(text.size() <= max_size - size_);
         for (const char each : text) bytes_[size_++] = is_control(each) ? ' ' : each;
     }
 
