@@ -68,7 +68,7 @@ class DistributedLock : public LockOperations {
 
     /// \private
     template <typename Same = C, typename = typename Same::Options>
-    KUNCI_REFUSED_OPTIONS DistributedLock(detail::AnyUrl, detail::AnyOptions, detail::AnyOptions = {});
+    KUNCI_REFUSED_OPTIONS DistributedLock(const detail::OneUrl&, detail::AnyOptions, detail::AnyOptions = {});
     /// \private
     template <typename = void>
     KUNCI_REFUSED_OPTIONS DistributedLock(detail::Exactly<C>, detail::AnyOptions);

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <concepts>
-#include <string_view>
 
 // For the overloads that only turn a usual mistake into one line from the compiler. They have no definition.
 //
@@ -24,11 +23,6 @@ namespace kunci::detail {
 template <typename T>
 struct Exactly {
     Exactly(const std::same_as<T> auto& /*value*/) {}
-};
-
-/// The same for a URL.
-struct AnyUrl {
-    AnyUrl(const std::convertible_to<std::string_view> auto& /*url*/) {}
 };
 
 struct Anything {

@@ -5,6 +5,7 @@
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/connection/async_connection.hpp>
+#include <kunci/connection/from_url.hpp>
 #include <kunci/engine/asio/callback_nodes.hpp>
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/polled_nodes.hpp>

@@ -21,16 +21,8 @@ class HiredisConnection;
 
 namespace detail {
 
-// A parameter of these two types needs a conversion. So a program's own `make_lock_client` is the better match, and so is
-// the constructor of a class that inherits those of a client.
-
-/// One URL.
-struct OneUrl {
-    OneUrl(const std::convertible_to<std::string_view> auto& url) : text{std::string_view{url}} {}
-    std::string text;
-};
-
-/// One URL or several: a vector, a braced list, or a text as `split_redis_urls()` reads it.
+/// One URL or several: a vector, a braced list, or a text as `split_redis_urls()` reads it. Like `OneUrl`, a parameter
+/// of this type needs a conversion. So a program's own `make_lock_client` is the better match.
 struct Urls {
     Urls(const std::convertible_to<std::string_view> auto& text) : all{split_redis_urls(text)} {}
     Urls(std::vector<std::string> urls) : all{std::move(urls)} {}
