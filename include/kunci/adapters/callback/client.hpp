@@ -33,6 +33,13 @@ namespace callback_detail {
 /// Without the first condition, clang 14 asks whether the client is movable while it finds that out.
 template <typename C>
 concept OneConnection = !std::same_as<C, CallbackLockClient> && PollableConnection<C>;
+
+/// A parameter that takes a `Post` by a conversion, so that the constructor of a derived class wins. Unlike a `Post`, it
+/// cannot be made of `{}`, which stands for options.
+struct PostArgument {
+    PostArgument(std::convertible_to<Dispatcher::Post> auto post) : function{std::move(post)} {}
+    Dispatcher::Post function;
+};
 }  // namespace callback_detail
 
 /// A lock client for any event loop, such as that of gRPC, Qt, libuv or Drogon. No call blocks. The functions behave
@@ -70,7 +77,7 @@ class CallbackLockClient {
     using Post = std::function<void(std::function<void()>)>;
 
     // clang 14 fails if it tries to make a `Post` of a list such as `{.label = "a"}`, and it does so before it checks a
-    // concept. So a constructor with a `Post` in the third place either asks for `C::Poller`, or deduces that parameter.
+    // concept. So a constructor with a `Post` in the third place either asks for `C::Poller`, or takes a `PostArgument`.
 
     /// Creates a client for the server at one URL, or a Redlock for several URLs, and starts its threads. `urls` is a
     /// vector, a braced list, or the text of a variable or a file. Include hiredis.hpp for this. Sends nothing. Throws
@@ -82,9 +89,9 @@ class CallbackLockClient {
     /// Creates a client for one URL or several, whose callbacks run wherever `post` sends them.
     ///
     ///     kunci::CallbackLockClient locks{url, {}, [&](std::function<void()> f) { loop.post(std::move(f)); }};
-    template <std::convertible_to<Post> Function, typename Options = HiredisOptions>
-    CallbackLockClient(detail::Urls&& urls, ClientOptions options, Function post)
-        : CallbackLockClient{std::move(urls), Options(), std::move(options), std::move(post)} {}
+    template <typename Options = HiredisOptions>
+    CallbackLockClient(detail::Urls&& urls, ClientOptions options, callback_detail::PostArgument post)
+        : CallbackLockClient{std::move(urls), Options(), std::move(options), std::move(post.function)} {}
 
     /// Creates a client for one URL or several, with options for each connection, such as those of TLS.
     ///
@@ -97,9 +104,9 @@ class CallbackLockClient {
 
     /// Creates a client for one URL or several, with options for each connection. Its callbacks run wherever `post`
     /// sends them.
-    template <std::convertible_to<Post> Function, std::same_as<HiredisOptions> Options = HiredisOptions>
-    CallbackLockClient(detail::Urls&& urls, const Options& connection, Function post)
-        : CallbackLockClient{std::move(urls), connection, ClientOptions(), std::move(post)} {}
+    template <std::same_as<HiredisOptions> Options = HiredisOptions>
+    CallbackLockClient(detail::Urls&& urls, const Options& connection, callback_detail::PostArgument post)
+        : CallbackLockClient{std::move(urls), connection, ClientOptions(), std::move(post.function)} {}
 
     /// Creates a client that owns `connection`, and starts its threads. Sends nothing to the server. Throws
     /// `std::invalid_argument` if an option is invalid, and `std::system_error` if a thread cannot be started.
@@ -120,8 +127,9 @@ class CallbackLockClient {
     KUNCI_REFUSED_OPTIONS CallbackLockClient(const detail::Urls&, detail::AnyOptions, detail::AnyOptions = {},
                                              const Post& = {});
     /// \private
-    template <std::convertible_to<Post> Function>
-    KUNCI_REFUSED_OPTIONS CallbackLockClient(const detail::Urls&, detail::AnyOptions, Function);
+    template <typename = void>
+    KUNCI_REFUSED_OPTIONS CallbackLockClient(const detail::Urls&, detail::AnyOptions,
+                                             callback_detail::PostArgument);
 
     CallbackLockClient(const CallbackLockClient&) = delete;
     CallbackLockClient& operator=(const CallbackLockClient&) = delete;
