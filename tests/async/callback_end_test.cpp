@@ -121,6 +121,45 @@ TEST_F(CallbackEnd, ends_a_loop_of_retries) {
     EXPECT_EQ(calls, 2);
 }
 
+TEST_F(CallbackEnd, ends_retries_of_releases_that_multiply) {
+    occupy("busy");
+    CallbackLockClient& locks = *locks_;
+    std::vector<LockToken> tokens;
+    for (const char* key : {"a", "b"}) {
+        const Answer<std::optional<LockToken>> acquired;
+        locks.acquire(key, lasting, acquired);
+        tokens.push_back(acquired.take().value());
+    }
+    int calls = 0;
+    std::function<void()> release_all;
+    release_all = [&] {
+        ++calls;
+        for (const LockToken& each : tokens)
+            locks.release(each, [&](const CallbackError&, bool) { release_all(); });
+    };
+    locks.lock("busy", lasting, [&](const CallbackError&, const CallbackLockGuard&) { release_all(); });
+    locks_.reset();
+    EXPECT_EQ(calls, 5);  // the wait, and two releases of each token
+    EXPECT_TRUE(is_freed("a") && is_freed("b"));
+}
+
+TEST_F(CallbackEnd, lets_a_long_clean_up_release_one_guard_after_the_other) {
+    occupy("busy");
+    std::vector<CallbackLockGuard> guards;
+    for (int i = 0; i < 300; ++i) guards.push_back(lock(std::to_string(i)));
+    std::function<void()> release_last;
+    release_last = [&] {
+        guards.back().release([&](const CallbackError&, bool) {
+            guards.pop_back();
+            if (!guards.empty()) release_last();
+        });
+    };
+    locks_->lock("busy", lasting, [&](const CallbackError&, const CallbackLockGuard&) { release_last(); });
+    locks_.reset();
+    EXPECT_EQ(guards.size(), 0U);
+    EXPECT_TRUE(is_freed("0"));
+}
+
 TEST_F(CallbackEnd, tells_the_observer_of_the_last_releases) {
     RecordingObserver observer;
     make_client({}, &observer);

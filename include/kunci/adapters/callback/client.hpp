@@ -139,8 +139,9 @@ class CallbackLockClient {
     /// destroys the client, the others run or are posted inside the destructor.
     ///
     /// A call that a callback starts meanwhile is cancelled too. If its callback starts a third call, as a loop of
-    /// retries does, that call is never called back, unless it is a release. A coroutine that awaits such a call is never
-    /// resumed, and could keep its guards for ever. All guards of the client are then stopped, and no longer refreshed.
+    /// retries does, that call is never called back. Only a clean-up may go on, with one release for each guard or token.
+    /// A coroutine whose call is never called back could keep its guards for ever. All guards of the client are then
+    /// stopped, and no longer refreshed.
     ///
     /// It then waits for the releases: for 5 s at most, and for one `ClientOptions::operation_timeout` if the server
     /// hangs. Guards that still exist keep their locks and the threads, and the last of them waits instead.

@@ -23,8 +23,11 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
+#include <string>
 #include <thread>
 #include <utility>
+#include <variant>
 #include <vector>
 
 namespace kunci::callback_detail {
@@ -43,6 +46,10 @@ enum class Start : std::uint8_t {
     dropped,   // a callback that tries again after each failure must not keep the destructor for ever
     too_late,  // the threads have ended
 };
+
+using KeyAndToken = std::pair<std::string, std::string>;
+/// Identifies the guard or the token of a release. The pointer is only compared.
+using ReleaseTarget = std::variant<const detail::AsyncTenure*, KeyAndToken>;
 
 /// A call, until its callback begins. So long, its grant can be taken back.
 class PendingCall : public detail::AsyncCall {
@@ -64,16 +71,15 @@ class PendingCall : public detail::AsyncCall {
     };
 
     virtual void start(detail::AsyncEngine& engine, const std::shared_ptr<detail::AsyncCall>& self) = 0;
-    [[nodiscard]] virtual bool is_release() const = 0;
+    /// Empty unless the call is a release.
+    [[nodiscard]] virtual std::optional<ReleaseTarget> release_target() const = 0;
     /// Runs the callback, and destroys it. `owner` is for a guard, and is null if there is none.
     virtual void invoke(Handle owner) = 0;
     /// Only destroys the callback.
     virtual void forget() noexcept = 0;
 
-    // 0, unless it has started while a destructor was waiting for the callbacks. Then it is one more than that of the call
-    // whose callback has started it.
-    int late_depth_ = 0;
-    Stage stage_ = Stage::created;                                // guarded by the dispatcher's mutex
+    bool is_late_ = false;          // it has started while a destructor was waiting for the callbacks
+    Stage stage_ = Stage::created;  // guarded by the dispatcher's mutex
     std::list<std::shared_ptr<PendingCall>>::iterator position_;  // in the list of its stage
 };
 
@@ -116,9 +122,9 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         const Lock lock{mutex_};
         KUNCI_ASSERT(call->stage_ == Stage::created);
         if (is_closed_) return Start::too_late;
-        const int callers_depth = is_on_own_thread() ? dispatched_late_depth_ : 0;
-        if (callers_depth >= (call->is_release() ? deepest_late_release : 1)) return Start::dropped;
-        call->late_depth_ = is_draining_ ? callers_depth + 1 : 0;
+        if (is_dispatching_late_call_ && is_on_own_thread() && !admit_as_clean_up(*call))
+            return Start::dropped;
+        call->is_late_ = is_draining_;
         if (is_client_closed_ && call->acquires_for_handler) cancel_locked(*call, Canceller::destructor);
         const bool has_result = static_cast<bool>(call->error);
         if (!has_result) client()->begin([&](detail::AsyncEngine& engine) { call->start(engine, call); });
@@ -181,10 +187,15 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     }
 
   private:
-    /// Releases that follow each other are a clean-up, which should run to its end. So many are a loop of retries.
-    static constexpr int deepest_late_release = 100;
-
     [[nodiscard]] bool is_on_own_thread() const { return thread_.get_id() == std::this_thread::get_id(); }
+
+    /// Admits one release for each guard or token: a second release is a retry. A closed client grants no new lock, so
+    /// a clean-up comes to an end, and no new guard can have the address of an old guard's tenure.
+    [[nodiscard]] bool admit_as_clean_up(const PendingCall& call) {
+        KUNCI_ASSERT(detail::is_locked(mutex_) && is_client_closed_);
+        const std::optional<ReleaseTarget> target = call.release_target();
+        return target && cleaned_up_.insert(*target).second;
+    }
 
     /// Cancels the calls that run or start, until each callback has run or is posted.
     void drain(Lock& lock) noexcept {
@@ -248,7 +259,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         Call call = ready_.front();
         call->stage_ = Stage::handed_over;
         handed_over_.splice(handed_over_.end(), ready_, call->position_);
-        const int outer_depth = std::exchange(dispatched_late_depth_, call->late_depth_);
+        const bool was_late = std::exchange(is_dispatching_late_call_, call->is_late_);
         lock.unlock();
         if (post_) {
             post_(posted(call));
@@ -257,7 +268,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         }
         call.reset();
         lock.lock();
-        dispatched_late_depth_ = outer_depth;
+        is_dispatching_late_call_ = was_late;
     }
 
     /// An event loop that ends may destroy the function, and never call it. The lock is then given back.
@@ -325,8 +336,9 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     std::list<Call> running_;  // guarded by mutex_, as is all below
     std::list<Call> ready_;
     std::list<Call> handed_over_;
+    std::set<ReleaseTarget> cleaned_up_;
     bool is_dispatching_ = false;
-    int dispatched_late_depth_ = 0;  // of the call whose callback is running
+    bool is_dispatching_late_call_ = false;
     bool is_draining_ = false;
     bool is_client_closed_ = false;  // the client's destructor has begun
     bool is_closed_ = false;         // its guards are gone too, and so is the loop
