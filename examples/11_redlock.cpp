@@ -28,7 +28,7 @@ int main(int argc, char** argv) {
     const std::vector<std::string> urls(argv + 1, argv + argc);
     const kunci::TimeSpan longest_key_life = 0s;  // only because these servers have just been started
     // [redlock]
-    // An odd number of servers. A restarted server may have lost its locks, so it must not grant any at once.
+    // An odd number of servers. A restarted server may have lost its locks, so it must wait before it votes.
     kunci::Redlock locks{urls, {.min_uptime = longest_key_life}};
     auto guard = locks.lock("payment:42", {.ttl = 5s, .wait_timeout = 2s});
     // [/redlock]
