@@ -121,6 +121,33 @@ TEST_F(CallbackEnd, ends_a_loop_of_retries) {
     EXPECT_EQ(calls, 2);
 }
 
+TEST_F(CallbackEnd, cancels_the_next_two_calls_of_a_worker_that_it_finds_at_work) {
+    CallbackLockClient& locks = *locks_;
+    const CallbackLockGuard unrelated = lock("unrelated");
+    std::error_code release_error;
+    const Answer<CallbackLockGuard> next_turn;
+    locks.lock("k", lasting, [&](const CallbackError&, CallbackLockGuard guard) {
+        gate_.enter();
+        guard.release([&](const CallbackError& error, bool) {
+            release_error = error.code();
+            locks.lock("k", lasting, next_turn);
+        });
+        EXPECT_TRUE(is_freed("k"));  // so the server answers before this callback returns
+    });
+    ASSERT_TRUE(gate_.is_entered());
+    locks.lock("queued", lasting, Answer<CallbackLockGuard>{});
+    ASSERT_TRUE(poll_until([this] { return is_taken("queued"); }, in_the_end));
+    const std::jthread opener{[this] {
+        EXPECT_TRUE(is_freed("queued"));  // so the destructor has begun
+        gate_.open();
+    }};
+    locks_.reset();
+    EXPECT_EQ(release_error, Errc::cancelled);
+    ASSERT_EQ(next_turn.calls(), 1);
+    EXPECT_EQ(next_turn.error().code(), Errc::cancelled);
+    EXPECT_TRUE(unrelated.held());
+}
+
 TEST_F(CallbackEnd, ends_retries_of_releases_that_multiply) {
     occupy("busy");
     CallbackLockClient& locks = *locks_;

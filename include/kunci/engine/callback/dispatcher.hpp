@@ -78,13 +78,15 @@ class PendingCall : public detail::AsyncCall {
     /// Only destroys the callback.
     virtual void forget() noexcept = 0;
 
-    bool is_late_ = false;          // it has started while a destructor was waiting for the callbacks
+    int late_callbacks_ = 0;        // how many late callbacks in a row have led to this call
     Stage stage_ = Stage::created;  // guarded by the dispatcher's mutex
     std::list<std::shared_ptr<PendingCall>>::iterator position_;  // in the list of its stage
 };
 
 /// Starts calls on a `PrivateLoop`, and runs their callbacks one after the other on a second thread, or posts them from
 /// there. Thread-safe. Do not `start` a call in a forked child.
+///
+/// A callback is *late* if it begins while a destructor waits for the callbacks.
 ///
 /// Its mutex comes before that of the `AsioClient`. No code of the application runs with it.
 class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
@@ -122,9 +124,8 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         const Lock lock{mutex_};
         KUNCI_ASSERT(call->stage_ == Stage::created);
         if (is_closed_) return Start::too_late;
-        if (is_dispatching_late_call_ && is_on_own_thread() && !admit_as_clean_up(*call))
-            return Start::dropped;
-        call->is_late_ = is_draining_;
+        call->late_callbacks_ = is_on_own_thread() ? late_callbacks_ : 0;
+        if (call->late_callbacks_ >= most_late_callbacks && !admit_as_clean_up(*call)) return Start::dropped;
         if (is_client_closed_ && call->acquires_for_handler) cancel_locked(*call, Canceller::destructor);
         const bool has_result = static_cast<bool>(call->error);
         if (!has_result) client()->begin([&](detail::AsyncEngine& engine) { call->start(engine, call); });
@@ -132,6 +133,8 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         call->position_ = entry.begin();
         running_.splice(running_.end(), entry);
         if (has_result) make_ready(*call);
+        // Not left to `drain`, where the reply could come first. The caller must hear of the end before a call is dropped.
+        if (is_draining_) cancel_locked(*call, Canceller::destructor);
         return Start::begun;
     }
 
@@ -187,6 +190,9 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     }
 
   private:
+    /// A cancelled call and one retry. More in a row are a loop, which would keep the destructor waiting for ever.
+    static constexpr int most_late_callbacks = 2;
+
     [[nodiscard]] bool is_on_own_thread() const { return thread_.get_id() == std::this_thread::get_id(); }
 
     /// Admits one release for each guard or token: a second release is a retry. A closed client grants no new lock, so
@@ -197,7 +203,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         return target && cleaned_up_.insert(*target).second;
     }
 
-    /// Cancels the calls that run or start, until each callback has run or is posted.
+    /// Cancels the calls that run, and waits until each callback has run or is posted.
     void drain(Lock& lock) noexcept {
         is_draining_ = true;
         while (!running_.empty() || !ready_.empty() || (is_dispatching_ && !is_on_own_thread())) {
@@ -259,7 +265,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         Call call = ready_.front();
         call->stage_ = Stage::handed_over;
         handed_over_.splice(handed_over_.end(), ready_, call->position_);
-        const bool was_late = std::exchange(is_dispatching_late_call_, call->is_late_);
+        const int outer = std::exchange(late_callbacks_, is_draining_ ? call->late_callbacks_ + 1 : 0);
         lock.unlock();
         if (post_) {
             post_(posted(call));
@@ -268,7 +274,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         }
         call.reset();
         lock.lock();
-        is_dispatching_late_call_ = was_late;
+        late_callbacks_ = outer;
     }
 
     /// An event loop that ends may destroy the function, and never call it. The lock is then given back.
@@ -338,7 +344,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     std::list<Call> handed_over_;
     std::set<ReleaseTarget> cleaned_up_;
     bool is_dispatching_ = false;
-    bool is_dispatching_late_call_ = false;
+    int late_callbacks_ = 0;  // in a row, including the running callback
     bool is_draining_ = false;
     bool is_client_closed_ = false;  // the client's destructor has begun
     bool is_closed_ = false;         // its guards are gone too, and so is the loop
