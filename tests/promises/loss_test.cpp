@@ -53,8 +53,9 @@ TEST_P(LossInTime, held_turns_false_at_valid_until_and_the_stop_token_fires_once
     Client locks = relayed_client({.operation_timeout = 200ms});
     std::vector<Guard> held;
     std::deque<StopTime> stops;
-    for (std::size_t i = 0; i < guards; ++i) {
-        held.push_back(locks.lock(numbered(i), {.ttl = 400ms, .wait_timeout = 10s}));
+    // Leases that end together share each delay of their thread, and their median is then a single sample.
+    for (std::chrono::milliseconds ttl = 400ms; held.size() < guards; ttl += 40ms) {
+        held.push_back(locks.lock(numbered(held.size()), {.ttl = ttl, .wait_timeout = 10s}));
         stops.emplace_back(held.back().stop_token());
     }
     const auto trouble = begin_trouble();
