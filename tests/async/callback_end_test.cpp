@@ -19,6 +19,18 @@ class CallbackEnd : public CallbackBench {
         return poll_until([this] { return threads_of_this_process() <= threads_; }, in_the_end);
     }
 
+    /// Waits until a callback has entered `gate_`, and lets it go on only once the destructor has begun.
+    void destroy_client_during_callback() {
+        ASSERT_TRUE(gate_.is_entered());
+        locks_->lock("queued", lasting, Answer<CallbackLockGuard>{});
+        ASSERT_TRUE(poll_until([this] { return is_taken("queued"); }, in_the_end));
+        const std::jthread opener{[this] {
+            EXPECT_TRUE(is_freed("queued"));  // so the destructor has begun
+            gate_.open();
+        }};
+        locks_.reset();
+    }
+
   private:
     static constexpr std::size_t threads_of_a_client = 2;
     std::size_t threads_ = 0;
@@ -79,14 +91,7 @@ TEST_F(CallbackEnd, waits_for_a_running_callback_and_releases_its_guard) {
         gate_.enter();
         has_returned = true;
     });
-    ASSERT_TRUE(gate_.is_entered());
-    locks_->lock("queued", lasting, Answer<CallbackLockGuard>{});
-    ASSERT_TRUE(poll_until([this] { return is_taken("queued"); }, in_the_end));
-    const std::jthread opener{[this] {
-        EXPECT_TRUE(is_freed("queued"));  // so the destructor has begun
-        gate_.open();
-    }};
-    locks_.reset();
+    ASSERT_NO_FATAL_FAILURE(destroy_client_during_callback());
     EXPECT_TRUE(has_returned);
     EXPECT_FALSE(is_taken("k"));
 }
@@ -134,14 +139,7 @@ TEST_F(CallbackEnd, cancels_the_next_two_calls_of_a_worker_that_it_finds_at_work
         });
         EXPECT_TRUE(is_freed("k"));  // so the server answers before this callback returns
     });
-    ASSERT_TRUE(gate_.is_entered());
-    locks.lock("queued", lasting, Answer<CallbackLockGuard>{});
-    ASSERT_TRUE(poll_until([this] { return is_taken("queued"); }, in_the_end));
-    const std::jthread opener{[this] {
-        EXPECT_TRUE(is_freed("queued"));  // so the destructor has begun
-        gate_.open();
-    }};
-    locks_.reset();
+    ASSERT_NO_FATAL_FAILURE(destroy_client_during_callback());
     EXPECT_EQ(release_error, Errc::cancelled);
     ASSERT_EQ(next_turn.calls(), 1);
     EXPECT_EQ(next_turn.error().code(), Errc::cancelled);
