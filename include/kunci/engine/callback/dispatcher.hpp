@@ -128,13 +128,11 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         if (call->late_callbacks_ >= most_late_callbacks && !admit_as_clean_up(*call)) return Start::dropped;
         if (is_client_closed_ && call->acquires_for_handler) cancel_locked(*call, Canceller::destructor);
         const bool has_result = static_cast<bool>(call->error);
-        if (!has_result) client()->begin([&](detail::AsyncEngine& engine) { call->start(engine, call); });
+        if (!has_result) start_in_engine(call);
         call->stage_ = Stage::running;
         call->position_ = entry.begin();
         running_.splice(running_.end(), entry);
         if (has_result) make_ready(*call);
-        // Not left to `drain`, where the reply could come first. The caller must hear of the end before a call is dropped.
-        if (is_draining_) cancel_locked(*call, Canceller::destructor);
         return Start::begun;
     }
 
@@ -194,6 +192,16 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     static constexpr int most_late_callbacks = 2;
 
     [[nodiscard]] bool is_on_own_thread() const { return thread_.get_id() == std::this_thread::get_id(); }
+
+    /// While a destructor waits, the call is cancelled before the engine runs again. Any later, the reply could come
+    /// first, and the caller would not hear of the end before a call is dropped.
+    void start_in_engine(const Call& call) {
+        KUNCI_ASSERT(detail::is_locked(mutex_));
+        client()->begin([&](detail::AsyncEngine& engine) {
+            call->start(engine, call);
+            if (is_draining_ && call->running != nullptr) call->running->cancel();
+        });
+    }
 
     /// Admits one release for each guard or token: a second release is a retry. A closed client grants no new lock, so
     /// a clean-up comes to an end, and no new guard can have the address of an old guard's tenure.
