@@ -114,7 +114,15 @@ TEST(ProcessLife, forked_children_have_locks_of_their_own_and_leave_the_parents_
     ASSERT_EQ(parent.ask("lock unrefreshed 60000 0 0"), "locked");
     const auto token = parent.ask("token k");
     Monitor monitor{server};
+    // Not counted by their addresses: the kernel may give a later child the port of an earlier child.
+    RawClient control = server.control();
+    const auto connections_received = [&] {
+        const std::string info = control.command({"INFO", "stats"}).text();
+        return std::stol(std::string{info_field(info, "total_connections_received").value()});
+    };
+    const long before = connections_received();
     for (int round = 0; round < 5; ++round) EXPECT_EQ(parent.ask("fork 4 child 200"), "children ok");
+    EXPECT_EQ(connections_received() - before, 5 * 4) << "each child made one connection of its own";
     let_pass(2s);  // until it is certainly refreshed
     EXPECT_EQ(parent.ask("held k"), "yes");
     EXPECT_EQ(parent.ask("lost k"), "0");
@@ -136,7 +144,6 @@ TEST(ProcessLife, forked_children_have_locks_of_their_own_and_leave_the_parents_
     }
     EXPECT_EQ(sets, 5U * 4 * 200);
     ASSERT_EQ(clients_of["parent"].size(), 1U) << "only the parent refreshed its lock";
-    EXPECT_EQ(clients_of["children"].size(), 20U) << "each child made one connection of its own";
     EXPECT_FALSE(clients_of["children"].contains(*clients_of["parent"].begin()));
     EXPECT_EQ(parent.ask("release k"), "true");
     EXPECT_EQ(parent.ask("release unrefreshed"), "true");
