@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <stop_token>
+#include <system_error>
 #include <thread>
 #include <vector>
 
@@ -144,6 +145,38 @@ TEST_F(CallbackEnd, cancels_the_next_two_calls_of_a_worker_that_it_finds_at_work
     ASSERT_EQ(next_turn.calls(), 1);
     EXPECT_EQ(next_turn.error().code(), Errc::cancelled);
     EXPECT_TRUE(unrelated.held());
+}
+
+TEST_F(CallbackEnd, leaves_its_retry_to_a_worker_whose_last_result_came_before) {
+    CallbackLockClient& locks = *locks_;
+    locks.lock("k", lasting, [&](const CallbackError&, const CallbackLockGuard&) { gate_.enter(); });
+    ASSERT_TRUE(gate_.is_entered());
+    std::vector<std::error_code> errors;
+    std::function<void(const CallbackError&, const CallbackLockGuard&)> try_again;
+    try_again = [&](const CallbackError& error, const CallbackLockGuard&) {
+        errors.push_back(error.code());
+        locks.lock("next", lasting, try_again);
+    };
+    locks.lock("", lasting, try_again);  // an invalid key has its result at once
+    ASSERT_NO_FATAL_FAILURE(destroy_client_during_callback());
+    ASSERT_EQ(errors.size(), 3U);
+    EXPECT_EQ(errors[0], std::errc::invalid_argument);
+    EXPECT_EQ(errors[1], Errc::cancelled);
+    EXPECT_EQ(errors[2], Errc::cancelled);
+}
+
+TEST_F(CallbackEnd, ends_a_loop_of_calls_that_fail_before_they_can_be_cancelled) {
+    occupy("busy");
+    CallbackLockClient& locks = *locks_;
+    int calls = 0;
+    std::function<void(const CallbackError&, const CallbackLockGuard&)> try_again;
+    try_again = [&](const CallbackError&, const CallbackLockGuard&) {
+        ++calls;
+        locks.lock("", lasting, try_again);
+    };
+    locks.lock("busy", lasting, try_again);
+    locks_.reset();
+    EXPECT_EQ(calls, 2);
 }
 
 TEST_F(CallbackEnd, ends_retries_of_releases_that_multiply) {

@@ -78,15 +78,17 @@ class PendingCall : public detail::AsyncCall {
     /// Only destroys the callback.
     virtual void forget() noexcept = 0;
 
-    int late_callbacks_ = 0;        // how many late callbacks in a row have led to this call
-    Stage stage_ = Stage::created;  // guarded by the dispatcher's mutex
+    int late_callbacks_ = 0;         // how many late callbacks in a row have led to this call
+    bool has_started_late_ = false;  // while a destructor waited
+    Stage stage_ = Stage::created;   // guarded by the dispatcher's mutex
     std::list<std::shared_ptr<PendingCall>>::iterator position_;  // in the list of its stage
 };
 
 /// Starts calls on a `PrivateLoop`, and runs their callbacks one after the other on a second thread, or posts them from
 /// there. Thread-safe. Do not `start` a call in a forked child.
 ///
-/// A callback is *late* if it begins while a destructor waits for the callbacks.
+/// A callback is *late* if it begins while a destructor waits for the callbacks, and its call was cancelled or has
+/// started meanwhile. A result from before the destructor tells the caller nothing of the end, so it costs no retry.
 ///
 /// Its mutex comes before that of the `AsioClient`. No code of the application runs with it.
 class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
@@ -124,6 +126,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         const Lock lock{mutex_};
         KUNCI_ASSERT(call->stage_ == Stage::created);
         if (is_closed_) return Start::too_late;
+        call->has_started_late_ = is_draining_;
         call->late_callbacks_ = is_on_own_thread() ? late_callbacks_ : 0;
         if (call->late_callbacks_ >= most_late_callbacks && !admit_as_clean_up(*call)) return Start::dropped;
         if (is_client_closed_ && call->acquires_for_handler) cancel_locked(*call, Canceller::destructor);
@@ -273,7 +276,8 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         Call call = ready_.front();
         call->stage_ = Stage::handed_over;
         handed_over_.splice(handed_over_.end(), ready_, call->position_);
-        const int outer = std::exchange(late_callbacks_, is_draining_ ? call->late_callbacks_ + 1 : 0);
+        const bool is_late = is_draining_ && (call->has_started_late_ || call->error == Errc::cancelled);
+        const int outer = std::exchange(late_callbacks_, is_late ? call->late_callbacks_ + 1 : 0);
         lock.unlock();
         if (post_) {
             post_(posted(call));
