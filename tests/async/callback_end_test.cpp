@@ -115,16 +115,19 @@ TEST_F(CallbackEnd, ends_the_calls_that_its_callbacks_start) {
 
 TEST_F(CallbackEnd, ends_a_loop_of_retries) {
     occupy("busy");
-    CallbackLockClient& locks = *locks_;
-    int calls = 0;
-    std::function<void(const CallbackError&, const CallbackLockGuard&)> try_again;
-    try_again = [&](const CallbackError&, const CallbackLockGuard&) {
-        ++calls;
+    for (const char* key : {"busy", ""}) {  // a call with an invalid key fails before it can be cancelled
+        make_client();
+        CallbackLockClient& locks = *locks_;
+        int calls = 0;
+        std::function<void(const CallbackError&, const CallbackLockGuard&)> try_again;
+        try_again = [&](const CallbackError&, const CallbackLockGuard&) {
+            ++calls;
+            locks.lock(key, lasting, try_again);
+        };
         locks.lock("busy", lasting, try_again);
-    };
-    locks.lock("busy", lasting, try_again);
-    locks_.reset();
-    EXPECT_EQ(calls, 2);
+        locks_.reset();
+        EXPECT_EQ(calls, 2) << "with retries of the key '" << key << "'";
+    }
 }
 
 TEST_F(CallbackEnd, cancels_the_next_two_calls_of_a_worker_that_it_finds_at_work) {
@@ -163,20 +166,6 @@ TEST_F(CallbackEnd, leaves_its_retry_to_a_worker_whose_last_result_came_before) 
     EXPECT_EQ(errors[0], std::errc::invalid_argument);
     EXPECT_EQ(errors[1], Errc::cancelled);
     EXPECT_EQ(errors[2], Errc::cancelled);
-}
-
-TEST_F(CallbackEnd, ends_a_loop_of_calls_that_fail_before_they_can_be_cancelled) {
-    occupy("busy");
-    CallbackLockClient& locks = *locks_;
-    int calls = 0;
-    std::function<void(const CallbackError&, const CallbackLockGuard&)> try_again;
-    try_again = [&](const CallbackError&, const CallbackLockGuard&) {
-        ++calls;
-        locks.lock("", lasting, try_again);
-    };
-    locks.lock("busy", lasting, try_again);
-    locks_.reset();
-    EXPECT_EQ(calls, 2);
 }
 
 TEST_F(CallbackEnd, ends_retries_of_releases_that_multiply) {

@@ -1,6 +1,7 @@
 // `kunci run` from the outside: what the command is given, and what the caller gets back.
 
 #include "program.hpp"
+#include "support/connections_received.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/over_tls.hpp"
 #include "support/redis_server.hpp"
@@ -24,7 +25,9 @@ namespace {
 
 using namespace std::chrono_literals;
 using kunci::test::Arguments;
+using kunci::test::connections_received;
 using kunci::test::Program;
+using kunci::test::RawClient;
 using kunci::test::RedisServer;
 using kunci::test::run_arguments;
 using kunci::test::slack;
@@ -290,15 +293,11 @@ TEST(Run, says_in_redis_who_holds_the_lock) {
 
 TEST(Run, connects_once_for_the_lock_and_its_records) {
     const RedisServer server;
-    const auto connections = [&] {
-        const std::string statistics = server.cli({"INFO", "stats"});
-        const std::string label = "total_connections_received:";
-        return std::stoi(statistics.substr(statistics.find(label) + label.size()));
-    };
-    const int before = connections();
+    RawClient control = server.control();
+    const long before = connections_received(control);
     const Arguments options{"--once-per", "1h", "--operation-timeout", "10s"};
     EXPECT_EQ(Program(server, run_arguments("k", options, {"true"})).exit_code(), 0);
-    EXPECT_EQ(connections() - before, 2);  // the other one asks for the statistics
+    EXPECT_EQ(connections_received(control) - before, 1);
 }
 
 TEST(Run, keeps_the_lock_on_a_quorum) {

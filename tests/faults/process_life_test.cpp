@@ -1,5 +1,6 @@
 // What becomes of locks when processes fork, exit, are signalled or run out of descriptors.
 #include "support/actor.hpp"
+#include "support/connections_received.hpp"
 #include "support/descriptor_exhaustion.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/monitor.hpp"
@@ -116,13 +117,9 @@ TEST(ProcessLife, forked_children_have_locks_of_their_own_and_leave_the_parents_
     Monitor monitor{server};
     // Not counted by their addresses: the kernel may give a later child the port of an earlier child.
     RawClient control = server.control();
-    const auto connections_received = [&] {
-        const std::string info = control.command({"INFO", "stats"}).text();
-        return std::stol(std::string{info_field(info, "total_connections_received").value()});
-    };
-    const long before = connections_received();
+    const long before = connections_received(control);
     for (int round = 0; round < 5; ++round) EXPECT_EQ(parent.ask("fork 4 child 200"), "children ok");
-    EXPECT_EQ(connections_received() - before, 5 * 4) << "each child made one connection of its own";
+    EXPECT_EQ(connections_received(control) - before, 5 * 4) << "each child made one connection of its own";
     let_pass(2s);  // until it is certainly refreshed
     EXPECT_EQ(parent.ask("held k"), "yes");
     EXPECT_EQ(parent.ask("lost k"), "0");

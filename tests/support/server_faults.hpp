@@ -1,6 +1,7 @@
 #pragma once
 
 #include "child_process.hpp"
+#include "connections_received.hpp"
 #include "raw_client.hpp"
 #include "redis_server.hpp"
 #include "reserved_port.hpp"
@@ -12,7 +13,6 @@
 #include <optional>
 #include <stdexcept>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -29,6 +29,7 @@ class ServerFault {
     virtual ~ServerFault() = default;
 
   protected:
+    [[nodiscard]] RawClient& control() { return control_; }
     /// Throws `std::runtime_error` with the server's words if it does not do it.
     Reply run(const std::vector<std::string>& command) {
         Reply reply = control_.command(command);
@@ -85,12 +86,7 @@ struct PasswordSet : ConfigChange {
 
     /// Every connection but its own.
     void kill_connections() { run({"CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes"}); }
-    /// How many were ever made.
-    [[nodiscard]] long connections_received() {
-        constexpr std::string_view name = "total_connections_received:";
-        const std::string stats = run({"INFO", "stats"}).text();
-        return std::stol(stats.substr(stats.find(name) + name.size()));
-    }
+    [[nodiscard]] long connections_received() { return test::connections_received(control()); }
 };
 
 /// MISCONF, for every write: the server cannot save its data.
