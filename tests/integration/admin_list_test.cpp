@@ -143,6 +143,41 @@ TEST(AdminList, is_complete_in_a_cluster_whose_slots_move) {
         cluster.url(), held, disturb, [&] { moves = 0; }, 8);
 }
 
+TEST(AdminList, is_complete_if_it_began_before_the_connection_knew_of_a_moved_slot) {
+    Cluster cluster{{.masters = 3}};
+    Locks locks = client(cluster.url());
+    std::set<std::string> held;
+    std::set<std::string> on_second;
+    for (int i = 0; i < 150; ++i) {
+        const std::string name = std::to_string(i);
+        static_cast<void>(locks.acquire(name, {.ttl = 1h}));
+        held.insert(name);
+        if (&cluster.master_of("lock:" + name) == &cluster.second()) on_second.insert(name);
+    }
+    const auto is_on_second = [&](const LockStatus& lock) { return on_second.contains(lock.key); };
+    // A connection learns of a move within a second, so a slow round may come too late to show a fault.
+    for (int round = 0; round < 3; ++round) {
+        const LockAdmin early{cluster.url(), unhurried};
+        static_cast<void>(early.list());
+        cluster.reshard({100, 100},
+                        cluster.node(2));  // its first slot is now below that of the second master
+
+        std::set<std::string> listed;
+        ListOptions options{.page_size = 10, .names_only = true};
+        for (bool has_reached_second = false; !has_reached_second;) {
+            const LockPage page = early.list(options);
+            for (const LockStatus& each : page.locks) listed.insert(each.key);
+            ASSERT_FALSE(page.next.empty());
+            has_reached_second = std::ranges::any_of(page.locks, is_on_second);
+            options.cursor = page.next;
+        }
+        for (const std::string& each : names_in(LockAdmin{cluster.url(), unhurried}, options))
+            listed.insert(each);
+        EXPECT_EQ(listed, held) << "round " << round;
+        cluster.reshard({100, 100}, cluster.first());
+    }
+}
+
 TEST(AdminList, shows_the_locks_that_a_server_gets_back_after_its_search) {
     std::array<RedisServer, 3> servers;
     fill(servers[1], "lock:", 300);

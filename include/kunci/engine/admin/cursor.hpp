@@ -24,7 +24,7 @@ namespace kunci::detail::admin {
 
 /// Where a list of locks goes on. As a text it needs no escapes in a URL, and any process can read it. Value type.
 ///
-/// The text is five numbers and the server's cursor, with dashes between them. Five more numbers follow, each behind a
+/// The text is five numbers and the server's cursor, with dashes between them. Six more numbers follow, each behind a
 /// point, except in a cursor of 0.5.0.
 struct Cursor {
     std::size_t server = 0;     ///< Of a Redlock.
@@ -41,7 +41,9 @@ struct Cursor {
     std::uint32_t run = 0;
     /// A checksum of which master had which slots when the search of a cluster began, or 0.
     std::uint32_t layout = 0;
-    std::uint32_t repeats = 0;  ///< How often a search has begun anew for one of the last two.
+    std::uint32_t repeats = 0;  ///< How often a search has begun anew because `run` or `layout` had changed.
+    /// A checksum of the masters' first slots, as the connection knew them when `layout` was set. `slot` relies on them.
+    std::uint32_t order = 0;
 
     /// An empty `text` is the beginning. Throws `std::invalid_argument` unless it is one from `text()`.
     [[nodiscard]] static Cursor from(const std::string_view text, std::size_t servers) {
@@ -64,7 +66,7 @@ struct Cursor {
             const auto byte = static_cast<unsigned char>(each);
             text += is_digit(each) ? std::string{each} : std::string{'x', hex[byte / 16U], hex[byte % 16U]};
         }
-        for (const std::uint32_t each : {list, page, run, layout, repeats})
+        for (const std::uint32_t each : {list, page, run, layout, repeats, order})
             text += '.' + std::to_string(each);
         return text;
     }
@@ -90,7 +92,7 @@ struct Cursor {
               take(count, '-') && take_of_scan(rest)))
             return false;
         return rest.empty() || (take(list, '.') && take(page, '.') && take(run, '.') && take(layout, '.') &&
-                                take(repeats, '.') && rest.empty());
+                                take(repeats, '.') && take(order, '.') && rest.empty());
     }
 
     /// Each byte that is no digit is written as 'x' and two hexadecimal digits. REQUIRES: `rest` ends with a point.

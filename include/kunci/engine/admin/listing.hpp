@@ -32,7 +32,7 @@ namespace kunci::detail::admin {
 /// and those of a cluster in the order of their first slots.
 ///
 /// SCAN finds each key that a server has all along. So a search counts only if the server has not restarted meanwhile,
-/// and no slot has moved. Otherwise it begins anew.
+/// no slot has moved, and the masters have kept their order. Otherwise it begins anew.
 class Listing {
   public:
     /// All must outlive this. Throws `std::invalid_argument` if an option is invalid.
@@ -118,25 +118,53 @@ class Listing {
 
     void begin_search(const SearchedMaster& master) {
         cursor_.run = master.run();
-        if (master.owner().is_in_cluster && cursor_.layout == 0) cursor_.layout = master.layout().checksum;
+        if (master.owner().is_in_cluster && cursor_.layout == 0) {
+            cursor_.layout = master.layout().checksum;
+            cursor_.order = order_of(*owners_);
+        }
         if (!master.owner().is_in_cluster && !is_redlock()) require_all_slots();
     }
 
-    /// Returns whether no slot has moved. Otherwise, the search of the cluster begins anew.
+    /// Returns whether no slot has moved, and the masters have kept their order. Otherwise, the search of the cluster
+    /// begins anew.
     [[nodiscard]] bool confirm_layout(const SearchedMaster& master) {
         if (!master.owner().is_in_cluster || cursor_.layout == 0) return true;
         // A master knows best which slots it has. The connection may not yet know a new master.
         const SearchedMaster::LayoutSummary layout = master.layout();
-        if (layout.checksum == cursor_.layout && layout.masters <= owners_->size()) return true;
-        repeat("the slots of the cluster keep moving", 0);
+        if (layout.checksum != cursor_.layout || layout.masters > owners_->size()) {
+            repeat("the slots of the cluster keep moving", 0);
+        } else if (!has_kept_order()) {
+            go_back_to(0);  // the connection has only caught up, so no further move is counted
+        } else {
+            return true;
+        }
         cursor_.layout = 0;
         return false;
     }
 
-    /// Searches again from the master of `slot` on. Throws `MasterFailed` with `why` if it has done that too often.
+    /// A connection learns of a move after the masters. If the move has changed a first slot, a master that is still to
+    /// be searched may then come before the cursor. That can happen between two pages, and during a page.
+    [[nodiscard]] bool has_kept_order() const {
+        std::vector<SlotOwner> current;
+        return !servers_[cursor_.server].find_slot_owners(current, servers_.deadline()) &&
+               order_of(current) == cursor_.order && order_of(*owners_) == cursor_.order;
+    }
+
+    [[nodiscard]] static std::uint32_t order_of(const std::vector<SlotOwner>& owners) {
+        std::string text;
+        for (const SlotOwner& each : owners) text += std::to_string(each.first_slot) + ' ';
+        return checksum_of(text);
+    }
+
+    /// Like `go_back_to`, but throws `MasterFailed` with `why` if the search was repeated too often.
     void repeat(const std::string& why, std::uint16_t slot) {
         if (cursor_.repeats >= most_repeats) throw MasterFailed{Error{Errc::server_refused, why}};
         ++cursor_.repeats;
+        go_back_to(slot);
+    }
+
+    /// Searches again from the master of `slot` on.
+    void go_back_to(std::uint16_t slot) {
         cursor_.of_scan = "0";
         cursor_.slot = slot;
         owners_.reset();
