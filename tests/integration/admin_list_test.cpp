@@ -137,6 +137,7 @@ TEST(AdminList, is_complete_in_a_cluster_whose_slots_move) {
         if (random() % 3 != 0 || ++moves > 2) return;
         const std::string key = "lock:{" + std::to_string(random() % 10) + '}';
         const int slot = slot_of_key(key);
+        cluster.await_last_move();
         cluster.reshard({slot, slot}, cluster.master_beside(cluster.master_of(key)));
     };
     expect_complete_lists(
@@ -159,8 +160,8 @@ TEST(AdminList, is_complete_if_it_began_before_the_connection_knew_of_a_moved_sl
     for (int round = 0; round < 3; ++round) {
         const LockAdmin early{cluster.url(), unhurried};
         static_cast<void>(early.list());
-        cluster.reshard({100, 100},
-                        cluster.node(2));  // its first slot is now below that of the second master
+        // This brings the first slot of the third master below that of the second master.
+        cluster.reshard({100, 100}, cluster.node(2));
 
         std::set<std::string> listed;
         ListOptions options{.page_size = 10, .names_only = true};
@@ -174,7 +175,9 @@ TEST(AdminList, is_complete_if_it_began_before_the_connection_knew_of_a_moved_sl
         for (const std::string& each : names_in(LockAdmin{cluster.url(), unhurried}, options))
             listed.insert(each);
         EXPECT_EQ(listed, held) << "round " << round;
+        cluster.await_last_move();
         cluster.reshard({100, 100}, cluster.first());
+        cluster.await_last_move();
     }
 }
 

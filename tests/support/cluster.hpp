@@ -196,6 +196,15 @@ class Cluster {
 
     // Resharding.
 
+    /// Waits until all nodes know of the last move, and of the epoch that it gave its target. Until then, a late message
+    /// of the former master can take the slot back, or undo the next move. REQUIRES: all are up.
+    void await_last_move() const {
+        const auto knows_all_epochs = [&](const auto& node) { return node->epochs() == first().epochs(); };
+        support_detail::require_soon("all nodes know of the last move", [&] {
+            return std::ranges::all_of(nodes_, knows_all_epochs) && all_agree();
+        });
+    }
+
     /// Begins to move `slot`. Its keys stay at the source, and new keys go to `to`.
     void open_slot(int slot, const ClusterNode& to) {
         const ClusterNode& from = master_of_slot(slot);

@@ -9,6 +9,9 @@
 #include <algorithm>
 #include <cstddef>
 #include <fstream>
+#include <iterator>
+#include <map>
+#include <sstream>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -98,6 +101,19 @@ class ClusterNode : private ClusterBus, public RedisServer {
         for (const Reply& row : rows.elements()) shards.push_back(shard_from(row.elements()));
         std::ranges::sort(shards, {}, [](const Shard& each) { return each.slots.first; });
         return shards;
+    }
+
+    /// Returns the configuration epoch that it knows of each master, by the master's id.
+    [[nodiscard]] std::map<std::string, std::string> epochs() const {
+        std::map<std::string, std::string> by_id;
+        std::istringstream lines{command({"CLUSTER", "NODES"}).text()};
+        for (std::string line; std::getline(lines, line);) {
+            std::istringstream words{line};
+            // The id, address, flags, master, times of the last ping and pong, and epoch come first.
+            const std::vector<std::string> fields{std::istream_iterator<std::string>{words}, {}};
+            if (fields.at(3) == "-") by_id[fields.at(0)] = fields.at(6);
+        }
+        return by_id;
     }
 
     /// Sends a command, and throws if the reply is an error.
