@@ -168,6 +168,23 @@ TEST_F(CallbackEnd, leaves_its_retry_to_a_worker_whose_last_result_came_before) 
     EXPECT_EQ(errors[2], Errc::cancelled);
 }
 
+TEST_F(CallbackEnd, leaves_its_retry_to_a_worker_whose_own_stop_token_cancelled_its_last_call) {
+    CallbackLockClient& locks = *locks_;
+    locks.lock("k", lasting, [&](const CallbackError&, const CallbackLockGuard&) { gate_.enter(); });
+    ASSERT_TRUE(gate_.is_entered());
+    int calls = 0;
+    std::function<void(const CallbackError&, const CallbackLockGuard&)> try_again;
+    try_again = [&](const CallbackError&, const CallbackLockGuard&) {
+        ++calls;
+        locks.lock("next", lasting, try_again);
+    };
+    std::stop_source stop;
+    locks.lock("stopped", lasting, stop.get_token(), try_again);
+    stop.request_stop();
+    ASSERT_NO_FATAL_FAILURE(destroy_client_during_callback());
+    EXPECT_EQ(calls, 3) << "once for the stop, and twice for the end";
+}
+
 TEST_F(CallbackEnd, ends_retries_of_releases_that_multiply) {
     occupy("busy");
     CallbackLockClient& locks = *locks_;

@@ -87,8 +87,9 @@ class PendingCall : public detail::AsyncCall {
 /// Starts calls on a `PrivateLoop`, and runs their callbacks one after the other on a second thread, or posts them from
 /// there. Thread-safe. Do not `start` a call in a forked child.
 ///
-/// A callback is *late* if it begins while a destructor waits for the callbacks, and its call was cancelled or has
-/// started meanwhile. A result from before the destructor tells the caller nothing of the end, so it costs no retry.
+/// A callback is *late* if it begins while a destructor waits for the callbacks, and the destructor has cancelled its
+/// call, or the call has started meanwhile. A result from before the destructor tells the caller nothing of the end, so
+/// it costs no retry.
 ///
 /// Its mutex comes before that of the `AsioClient`. No code of the application runs with it.
 class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
@@ -276,7 +277,8 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         Call call = ready_.front();
         call->stage_ = Stage::handed_over;
         handed_over_.splice(handed_over_.end(), ready_, call->position_);
-        const bool is_late = is_draining_ && (call->has_started_late_ || call->error == Errc::cancelled);
+        const bool hears_of_end = call->error == Errc::cancelled && call->canceller_ == Canceller::destructor;
+        const bool is_late = is_draining_ && (call->has_started_late_ || hears_of_end);
         const int outer = std::exchange(late_callbacks_, is_late ? call->late_callbacks_ + 1 : 0);
         lock.unlock();
         if (post_) {
