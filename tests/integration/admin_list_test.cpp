@@ -181,6 +181,22 @@ TEST(AdminList, is_complete_if_it_began_before_the_connection_knew_of_a_moved_sl
     }
 }
 
+TEST(AdminList, fails_if_its_readers_keep_disagreeing_on_the_order_of_the_masters) {
+    const Cluster cluster;
+    Locks locks = client(cluster.url());
+    for (int i = 0; i < 150; ++i) static_cast<void>(locks.acquire(std::to_string(i), {.ttl = 1h}));
+    const LockAdmin admin{cluster.url(), unhurried};
+    const auto read_pages = [&] {
+        ListOptions options{.page_size = 5};
+        for (int page = 0; page < 100; ++page) {
+            auto cursor = detail::admin::Cursor::from(admin.list(options).next, 1);
+            ++cursor.order;  // as if a process with another table of slots had read the page
+            options.cursor = cursor.text();
+        }
+    };
+    EXPECT_TRUE(mentions(thrown_by<Error>(read_pages).what(), "keep moving"));
+}
+
 TEST(AdminList, shows_the_locks_that_a_server_gets_back_after_its_search) {
     std::array<RedisServer, 3> servers;
     fill(servers[1], "lock:", 300);

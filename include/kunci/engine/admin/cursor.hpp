@@ -41,7 +41,8 @@ struct Cursor {
     std::uint32_t run = 0;
     /// A checksum of which master had which slots when the search of a cluster began, or 0.
     std::uint32_t layout = 0;
-    std::uint32_t repeats = 0;  ///< How often a search has begun anew because `run` or `layout` had changed.
+    /// How often a search has begun anew because `run`, `layout` or `order` had changed.
+    std::uint32_t repeats = 0;
     /// A checksum of the masters' first slots, as the connection knew them when `layout` was set. `slot` relies on them.
     std::uint32_t order = 0;
 

@@ -65,8 +65,9 @@ class Listing {
     static constexpr std::size_t largest_count = 5000;
     /// A step reads about so many locks at most, so that a page ends soon after its time limit.
     static constexpr std::size_t locks_per_step = 2 * locks_per_round_trip;
-    /// A server may restart again and again, and a cluster may move slots for hours.
-    static constexpr std::uint32_t most_repeats = 3;
+    /// A server may restart again and again, and a cluster may move slots for hours. One move may cost two repeats:
+    /// when the masters know of it, and when the connection does.
+    static constexpr std::uint32_t most_repeats = 6;
     static constexpr const char* what_fails = "kunci: cannot list the locks";
 
     /// The keys of one SCAN that may belong on the page.
@@ -93,17 +94,18 @@ class Listing {
         const auto found = std::ranges::lower_bound(*owners_, cursor_.slot, {}, &SlotOwner::first_slot);
         const SearchedMaster master{servers_, cursor_.server,
                                     found != owners_->end() ? *found : owners_->back()};
+        const bool is_last = master.owner().first_slot == owners_->back().first_slot;
         try {
             // Between two pages, a slot may move away, and later come back.
             if (std::exchange(is_first_step_, false) && !confirm_layout(master)) return;
-            if (found != owners_->end() && !search(master)) return;
-            if (!confirm_layout(master)) return;
+            const bool is_searched = found == owners_->end() || search(master);
+            if (!confirm_order() || !is_searched || !confirm_layout(master)) return;
         } catch (const MasterFailed& failure) {
             note_failure(failure);
         }
         cursor_.of_scan = "0";
         cursor_.slot = static_cast<std::uint16_t>(master.owner().first_slot + 1);
-        if (master.owner().first_slot == owners_->back().first_slot) go_to_next_server();
+        if (is_last) go_to_next_server();
     }
 
     /// Goes on with the search of `master`, and returns whether it is complete. Throws `MasterFailed`.
@@ -125,29 +127,27 @@ class Listing {
         if (!master.owner().is_in_cluster && !is_redlock()) require_all_slots();
     }
 
-    /// Returns whether no slot has moved, and the masters have kept their order. Otherwise, the search of the cluster
-    /// begins anew.
+    /// Returns whether no slot has moved. Otherwise, the search of the cluster begins anew.
     [[nodiscard]] bool confirm_layout(const SearchedMaster& master) {
         if (!master.owner().is_in_cluster || cursor_.layout == 0) return true;
         // A master knows best which slots it has. The connection may not yet know a new master.
         const SearchedMaster::LayoutSummary layout = master.layout();
-        if (layout.checksum != cursor_.layout || layout.masters > owners_->size()) {
-            repeat("the slots of the cluster keep moving", 0);
-        } else if (!has_kept_order()) {
-            go_back_to(0);  // the connection has only caught up, so no further move is counted
-        } else {
-            return true;
-        }
-        cursor_.layout = 0;
+        if (layout.checksum == cursor_.layout && layout.masters <= owners_->size()) return true;
+        repeat_cluster();
         return false;
     }
 
-    /// A connection learns of a move after the masters. If the move has changed a first slot, a master that is still to
-    /// be searched may then come before the cursor. That can happen between two pages, and during a page.
-    [[nodiscard]] bool has_kept_order() const {
+    /// Returns whether the masters still have the first slots that the cursor relies on. Otherwise, the search of the
+    /// cluster begins anew. A connection learns of a move after the masters do, so `confirm_layout` cannot tell.
+    [[nodiscard]] bool confirm_order() {
+        if (cursor_.layout == 0) return true;
+        // `owners_` has chosen the slot of the last step, and the current table has routed that slot to a master.
         std::vector<SlotOwner> current;
-        return !servers_[cursor_.server].find_slot_owners(current, servers_.deadline()) &&
-               order_of(current) == cursor_.order && order_of(*owners_) == cursor_.order;
+        if (!servers_[cursor_.server].find_slot_owners(current, servers_.deadline()) &&
+            order_of(current) == cursor_.order && (!owners_ || order_of(*owners_) == cursor_.order))
+            return true;
+        repeat_cluster();
+        return false;
     }
 
     [[nodiscard]] static std::uint32_t order_of(const std::vector<SlotOwner>& owners) {
@@ -156,15 +156,15 @@ class Listing {
         return checksum_of(text);
     }
 
-    /// Like `go_back_to`, but throws `MasterFailed` with `why` if the search was repeated too often.
+    void repeat_cluster() {
+        repeat("the slots of the cluster keep moving", 0);
+        cursor_.layout = 0;
+    }
+
+    /// Searches again from the master of `slot` on. Throws `MasterFailed` with `why` if it has done that too often.
     void repeat(const std::string& why, std::uint16_t slot) {
         if (cursor_.repeats >= most_repeats) throw MasterFailed{Error{Errc::server_refused, why}};
         ++cursor_.repeats;
-        go_back_to(slot);
-    }
-
-    /// Searches again from the master of `slot` on.
-    void go_back_to(std::uint16_t slot) {
         cursor_.of_scan = "0";
         cursor_.slot = slot;
         owners_.reset();
