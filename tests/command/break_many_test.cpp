@@ -66,7 +66,7 @@ TEST_F(BreakMany, leaves_the_record_of_run_every_to_a_break_of_that_one_key) {
 
 TEST_F(BreakMany, spares_foreign_keys_and_records) {
     EXPECT_PRED2(contains, break_at_once({"--prefix", "job:"}).out,
-                 "spared 1 key of other libraries or of --once-per: job:foreign\n");
+                 "spared 1 key of other programs or of --once-per: job:foreign\n");
     EXPECT_EQ(keys(), "job:daily@last-run job:foreign mail");
     EXPECT_EQ(break_at_once({"--all"}).exit_code, 0);
     EXPECT_EQ(break_at_once({"job:foreign", "job:daily@last-run"}).exit_code, 1);

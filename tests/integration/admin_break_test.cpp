@@ -285,11 +285,29 @@ TEST_F(AdminBreak, tells_a_guard_that_loses_its_permit) {
     EXPECT_FALSE(guard.held()) << repeat_if_stalled(300ms);
 }
 
-TEST_F(AdminBreak, spares_the_checksums_of_an_application_where_there_is_no_key_prefix) {
-    server_.command({"SET", "etag:1", some_token});
-    server_.command({"SET", "edit:1", some_token, "EX", "600"});
-    EXPECT_EQ(keys_of(LockAdmin(server_.url(), {.key_prefix = ""}).select({.prefix = "e"}).locks),
-              Keys{"edit:1"});
+TEST_F(AdminBreak, spares_the_permanent_keys_of_an_application_under_any_key_prefix) {
+    server_.command(
+        {"MSET", "shop:etag", some_token, "shop:avatar", some_token + "/me.png", "shop:order", "released"});
+    for (const std::string key_prefix : {"", "shop:"}) {
+        server_.command({"SET", "shop:import", some_token, "EX", "600"});
+        ClientOptions options = unhurried;
+        options.key_prefix = key_prefix;
+        const LockAdmin admin{server_.url(), options};
+        const SelectedLocks selected = admin.select(key_prefix.empty() ? LockSelection{.prefix = "shop:"}
+                                                                       : LockSelection{.everything = true});
+        EXPECT_EQ(selected.spared.size(), 3U);
+        EXPECT_EQ(count_broken(admin.break_locks(selected.locks, at_once)), 1);
+        EXPECT_EQ(count_broken(admin.break_locks(selected.spared, at_once)), 0);
+        EXPECT_EQ(server_.cli({"DBSIZE"}), "3");
+    }
+}
+
+TEST(AdminBreakOfRedlock, spares_a_permanent_key_that_only_one_server_has) {
+    const std::array<RedisServer, 3> servers;
+    servers[0].command({"SET", "lock:etag", some_token});
+    const LockAdmin admin{{servers[0].url(), servers[1].url(), servers[2].url()}, unhurried};
+    EXPECT_EQ(count_broken(admin.break_locks(admin.status_of_all({"etag"}), at_once)), 0);
+    EXPECT_EQ(servers[0].cli({"GET", "lock:etag"}), some_token);
 }
 
 TEST(AdminBreakOfRedlock, selects_by_label_among_readers_that_only_one_of_the_live_servers_has) {

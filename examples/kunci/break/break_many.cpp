@@ -127,7 +127,7 @@ void explain_empty_selection(const LockSelection& selection, const std::string& 
     return selected > 0 ? table.text(limit) : "";
 }
 
-/// Returns a line for each lock with an unusual fate. Many keys of another library make only one line.
+/// Returns a line for each lock with an unusual fate. Many keys of another program make only one line.
 [[nodiscard]] std::string describe_exceptions(std::span<const Entry> entries, const BreakOptions& options) {
     std::string text;
     std::vector<std::string> spared;
@@ -140,7 +140,7 @@ void explain_empty_selection(const LockSelection& selection, const std::string& 
     }
     if (spared.empty()) return text;
     return text + "spared " + counted(spared.size(), "key") +
-           " of other libraries or of --once-per: " + first_few(spared) + '\n';
+           " of other programs or of --once-per: " + first_few(spared) + '\n';
 }
 
 void print_json(const std::vector<Entry>& entries, const BreakOptions& options) {

@@ -40,12 +40,12 @@
 
 namespace kunci::detail::admin {
 
-/// Whether a break of many locks leaves the key alone, because it is another library's or a record of `kunci run`.
+/// Whether a break of many locks leaves the key alone, because it is no lock of kunci, or a record of `kunci run`.
 [[nodiscard]] inline bool is_spared(const Reading& lock) {
     // A time slot that 0.1.0 has claimed looks like a held lock, so its name must decide.
     if (is_bookkeeping(lock.lock_key) || is_window_key(lock.lock_key)) return true;
-    // Without a key prefix, the keys of an application are found too. A checksum looks like a token, but never expires.
-    if (lock.lock_key == lock.status.key && lock.status.is_stuck) return true;
+    // An application may keep its data under the key prefix. A checksum looks like a token, but every lock expires.
+    if (lock.longest_time_left == (std::chrono::milliseconds::max)()) return true;
     if (lock.secrets.empty() || lock.status.has_other_type)
         return lock.status.state == LockStatus::State::foreign && !may_be_shared(lock.status);
     return !is_rest(lock) && !is_token(lock.secrets.front());
