@@ -58,7 +58,6 @@ missing_check_tools() { # of the checks of scripts, documents and packages
     has_command luacheck || echo lua-check
     has_command mandoc || echo mandoc
     has_command git || echo git
-    has_command patch || echo patch # applies the mutants
 }
 missing_measuring_tools() { # of the benchmarks, which also run without
     has_command valgrind || echo valgrind

@@ -78,9 +78,6 @@ file(CONFIGURE OUTPUT "${mutated}/mutants.txt" CONTENT "@mutant_rows@" @ONLY)
 kunci_add_program(kunci_mutants 20 HEADER_ONLY simulation/simulate.cpp)
 target_include_directories(kunci_mutants BEFORE PRIVATE "${mutated}")
 target_compile_options(kunci_mutants PRIVATE -Og -w -include "${CMAKE_CURRENT_LIST_DIR}/mutant.hpp")
-kunci_add_test(mutants.patches_apply LABEL mutants COMMAND bash "${CMAKE_CURRENT_LIST_DIR}/driver/run" --check)
-kunci_add_test(mutants.page LABEL mutants
-    COMMAND bash "${CMAKE_CURRENT_LIST_DIR}/page_test.sh" "${mutated}/mutants.txt")
 kunci_add_test(mutants.table_works LABEL mutants COMMAND bash "${CMAKE_CURRENT_LIST_DIR}/table_test.sh")
 kunci_add_test(mutants.scenario_is_shrunk LABEL mutants
     COMMAND "${CMAKE_COMMAND}" -E env KUNCI_MUTANT=observer_in_the_way

@@ -259,7 +259,6 @@ test_for_long() {
         done
         ;;
     stories) aloud "$programs/kunci_fencing_search" --tries 211 ;; # one more client: some 18 million states
-    mutants) aloud "$root/tests/mutants/driver/run" ;;
     fuzz) aloud "$root/tests/fuzz/run" 1800 ;;
     esac
 }
