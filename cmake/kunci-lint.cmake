@@ -67,7 +67,7 @@ endforeach()
 # ---- the tests ----
 
 # These are compiled by scripts or by other builds. The target only gives clang-tidy their flags.
-file(GLOB built_elsewhere CONFIGURE_DEPENDS benchmark/lone_path.cpp campaign/released_worker.cpp compile_fail/*.cpp
+file(GLOB built_elsewhere CONFIGURE_DEPENDS campaign/released_worker.cpp compile_fail/*.cpp
     compilers/*.cpp consumer/*.cpp consumer/*/*.cpp fuzz/*.cpp static/weight/*.cpp systems/header_only.cpp
     systems/stack_*.cpp static/unincluded_headers.cpp static/unnamed_guards.cpp)
 add_library(kunci_lint_only OBJECT EXCLUDE_FROM_ALL ${built_elsewhere})

@@ -1,7 +1,7 @@
 # The benchmarks. As tests they only have to run: what they measure, tests/benchmark/run prints.
 add_custom_target(kunci_benchmarks)
 set(benchmarks async breaking callbacks cluster cost distance failover handoff held hot idle kinds listing
-    lone quorum release service threads waiting)
+    lone quorum release threads waiting)
 if(TARGET kunci_command)
     list(APPEND benchmarks command)
 endif()
@@ -13,7 +13,6 @@ endforeach()
 
 target_link_libraries(kunci_benchmark_async PRIVATE kunci_asio)
 target_link_libraries(kunci_benchmark_callbacks PRIVATE kunci_asio)
-target_link_libraries(kunci_benchmark_service PRIVATE kunci_asio)
 if(TARGET kunci_command)
     kunci_needs(kunci_benchmark_command KUNCI_COMMAND kunci_command)
 endif()
