@@ -66,7 +66,7 @@ target_link_options(kunci_dev_settings INTERFACE ${kunci_sanitizers})
 
 if(KUNCI_COVERAGE)
     if(NOT CMAKE_CXX_COMPILER_ID MATCHES "Clang")
-        message(FATAL_ERROR "kunci: KUNCI_COVERAGE needs clang++; see cmake/configs/coverage.cmake")
+        message(FATAL_ERROR "kunci: KUNCI_COVERAGE needs clang++; see tests/support/configs/coverage.cmake")
     endif()
     # All processes of a program (%m) count in one mapped file (%c). So a process that forks or is killed counts too.
     set(kunci_profile "-fprofile-instr-generate=${PROJECT_BINARY_DIR}/profiles/%m%c.profraw")
@@ -178,7 +178,7 @@ function(kunci_add_test name)
     cmake_parse_arguments(PARSE_ARGV 1 arg "REDIS" "LABEL" "COMMAND")
     kunci_check_arguments(LABEL COMMAND)
     if(arg_REDIS)
-        set(with_redis bash "${PROJECT_SOURCE_DIR}/cmake/with-redis.sh")
+        set(with_redis bash "${PROJECT_SOURCE_DIR}/tests/support/scripts/with-redis.sh")
     endif()
     add_test(NAME ${name} COMMAND ${with_redis} ${arg_COMMAND})
     # Whatever server that names, it is not there for tests.

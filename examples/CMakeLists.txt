@@ -100,7 +100,7 @@ foreach(file IN LISTS examples)
     elseif(name MATCHES "simulating")
         kunci_optimise(${target})
     endif()
-    if(NOT KUNCI_BUILD_TESTS OR name MATCHES "^(cron_worker|00_hello)$")  # tests/pages/hello.sh runs the latter
+    if(NOT KUNCI_BUILD_TESTS OR name MATCHES "^(cron_worker|00_hello)$")  # tests/build/pages/hello.sh runs the latter
         continue()
     elseif(name STREQUAL "11_redlock")
         kunci_add_test(example.${name} LABEL example

@@ -1,4 +1,4 @@
-// Locks over a cluster URL, while the cluster stays as it is. tests/faults/cluster_test.cpp changes it.
+// Locks over a cluster URL, while the cluster stays as it is. tests/integration/faults/cluster_test.cpp changes it.
 // A cluster takes two seconds to start, so each test makes several checks on one.
 
 #include "support/cluster.hpp"

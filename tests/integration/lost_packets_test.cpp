@@ -1,5 +1,5 @@
 // What a connection does when its packets vanish. A filter on the server's socket drops them, which needs no privilege.
-// tests/network has the same faults between hosts, with locks.
+// tests/stress/network has the same faults between hosts, with locks.
 #include <kunci/engine/redis/connect/connector.hpp>
 #include <kunci/hiredis.hpp>
 

@@ -1,5 +1,5 @@
 // HiredisConnection with a Sentinel URL. The sentinel is told of each switch, so no test waits for a failover.
-// tests/faults/failover_test.cpp has the real ones.
+// tests/integration/faults/failover_test.cpp has the real ones.
 
 #include <kunci/hiredis.hpp>
 

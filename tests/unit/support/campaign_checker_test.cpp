@@ -1,10 +1,10 @@
 // The checker of the campaign finds what it is there to find: each rule is broken here by hand.
-#include "campaign/checker.hpp"
-#include "campaign/fencing.hpp"
-#include "campaign/neighbour_rule.hpp"
-#include "campaign/server_record.hpp"
-#include "campaign/service.hpp"
-#include "campaign/story.hpp"
+#include "stress/campaign/checker.hpp"
+#include "stress/campaign/fencing.hpp"
+#include "stress/campaign/neighbour_rule.hpp"
+#include "stress/campaign/server_record.hpp"
+#include "stress/campaign/service.hpp"
+#include "stress/campaign/story.hpp"
 
 #include <gtest/gtest.h>
 

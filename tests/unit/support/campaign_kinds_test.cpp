@@ -1,7 +1,7 @@
 // The campaign's rules for readers, semaphores and lock_delay can fail: each is broken here by hand.
-#include "campaign/checker.hpp"
-#include "campaign/kind_rule.hpp"
-#include "campaign/server_record.hpp"
+#include "stress/campaign/checker.hpp"
+#include "stress/campaign/kind_rule.hpp"
+#include "stress/campaign/server_record.hpp"
 
 #include <gtest/gtest.h>
 

@@ -20,7 +20,7 @@
 #include <vector>
 
 // How a thread executes what is submitted to a connection that can do nothing but execute. What every
-// SubmittingConnection must do: conformance/submission_conformance.hpp.
+// SubmittingConnection must do: integration/conformance/submission_conformance.hpp.
 
 namespace kunci::test {
 namespace {

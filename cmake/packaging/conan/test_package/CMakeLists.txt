@@ -1,6 +1,6 @@
 cmake_minimum_required(VERSION 3.20)
 project(consumer LANGUAGES CXX)
-include(../../../../tests/consumer/consumer.cmake)
+include(../../../../tests/build/consumer/consumer.cmake)
 
 if(EXPECT_HIREDIS)
     find_package(kunci REQUIRED COMPONENTS hiredis compiled)

@@ -1,4 +1,4 @@
-"""Builds and runs the program of tests/consumer with the package. It needs no server."""
+"""Builds and runs the program of tests/build/consumer with the package. It needs no server."""
 
 import os
 

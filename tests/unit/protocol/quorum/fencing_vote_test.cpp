@@ -1,5 +1,5 @@
 // How a lease comes to a fencing token. That the tokens rise whatever the network does is proved by
-// simulation/fencing_search.cpp.
+// stress/simulation/fencing_search.cpp.
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/fencing_gate.hpp>

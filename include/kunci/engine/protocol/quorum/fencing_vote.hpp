@@ -24,7 +24,7 @@
 //
 // An exhaustive search showed that weaker schemes fail. Tokens repeat or fall if the largest number is used
 // as it is, or if it is written back to nodes that do not hold the lock.
-// `tests/simulation/fencing_search.cpp` runs that search on this code.
+// `tests/stress/simulation/fencing_search.cpp` runs that search on this code.
 
 namespace kunci::protocol {
 

@@ -1,0 +1,178 @@
+# What is checked with next to nothing of kunci being run.
+
+# Mostly static_asserts: compiling is the test.
+kunci_add_gtest(build/static)
+
+# Every header for users compiles alone, with no more than its target gives.
+add_custom_target(kunci_headers_alone)
+function(kunci_compile_alone library)
+    set(headers ${ARGN})
+    list(FILTER headers EXCLUDE REGEX "/(detail/|impl/|engine/|scripts/|simulation/|src\\.hpp)")
+    list(TRANSFORM headers REPLACE "^include/" "")
+    add_library(${library}_each_header OBJECT EXCLUDE_FROM_ALL)
+    target_link_libraries(${library}_each_header PRIVATE ${library})
+    foreach(header IN LISTS headers)
+        set(source "${CMAKE_CURRENT_BINARY_DIR}/alone/${header}.cxx")  # no .cpp, which clang-tidy would be given
+        file(CONFIGURE OUTPUT "${source}" CONTENT "#include <@header@>\n" @ONLY)
+        target_sources(${library}_each_header PRIVATE "${source}")
+    endforeach()
+    add_dependencies(kunci_headers_alone ${library}_each_header)
+endfunction()
+kunci_compile_alone(kunci ${KUNCI_CORE_HEADERS})
+if(TARGET kunci::hiredis)
+    kunci_compile_alone(kunci_hiredis ${KUNCI_HIREDIS_HEADERS})
+endif()
+# Usually built before (tests/run does), so that this has nothing left to do.
+add_test(NAME static.headers_compile_alone
+    COMMAND "${CMAKE_COMMAND}" --build "${PROJECT_BINARY_DIR}" --target kunci_headers_alone)
+set_tests_properties(static.headers_compile_alone PROPERTIES LABELS static TIMEOUT ${KUNCI_HANG_LIMIT} COST 2000)
+
+# The whole library in two units, one as C++20 with assertions and after hostile macros, the other as C++23.
+set(outside "")
+foreach(header IN LISTS KUNCI_CORE_HEADERS KUNCI_HIREDIS_HEADERS)
+    file(STRINGS "${PROJECT_SOURCE_DIR}/${header}" includes REGEX "^#include <")
+    list(APPEND outside ${includes})
+endforeach()
+list(FILTER outside EXCLUDE REGEX "<(kunci|hiredis)/")
+list(REMOVE_DUPLICATES outside)
+list(SORT outside)
+if(TARGET kunci::hiredis)
+    list(APPEND outside "#include <hiredis/hiredis.h>")
+endif()
+list(JOIN outside "\n" outside)
+file(CONFIGURE OUTPUT "${CMAKE_CURRENT_BINARY_DIR}/odr/outside_headers.hpp" CONTENT "@outside@\n" @ONLY)
+
+add_library(kunci_odr_first OBJECT build/odr/first.cpp)
+add_executable(kunci_odr build/odr/second.cpp $<TARGET_OBJECTS:kunci_odr_first>)
+set_target_properties(kunci_odr_first PROPERTIES CXX_STANDARD 20 CXX_EXTENSIONS ON)  # defines unix and linux
+target_compile_definitions(kunci_odr_first PRIVATE KUNCI_ASSERTIONS)
+set_target_properties(kunci_odr PROPERTIES CXX_STANDARD 23 CXX_EXTENSIONS OFF)
+add_executable(kunci_core_alone build/odr/core_alone.cpp)
+foreach(target kunci_odr_first kunci_odr kunci_core_alone)
+    target_link_libraries(${target} PRIVATE kunci::kunci kunci_dev_settings)
+    target_include_directories(${target} PRIVATE build/odr "${CMAKE_CURRENT_BINARY_DIR}/odr")
+endforeach()
+if(TARGET kunci::hiredis)
+    foreach(target kunci_odr_first kunci_odr)
+        target_link_libraries(${target} PRIVATE kunci::hiredis)
+        target_compile_definitions(${target} PRIVATE KUNCI_TEST_HIREDIS)
+    endforeach()
+endif()
+kunci_add_test(static.one_definition_in_two_units LABEL static COMMAND kunci_odr)
+kunci_add_test(static.core_brings_no_third_party LABEL static COMMAND kunci_core_alone)
+
+add_library(kunci_plugin MODULE build/odr/plugin.cpp)
+target_link_libraries(kunci_plugin PRIVATE kunci::kunci kunci_dev_settings)
+set_target_properties(kunci_plugin PROPERTIES CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
+kunci_add_program(kunci_plugin_host 20 build/odr/plugin_host.cpp)
+kunci_needs(kunci_plugin_host KUNCI_PLUGIN kunci_plugin)
+target_link_libraries(kunci_plugin_host PRIVATE ${CMAKE_DL_LIBS})
+kunci_add_test(static.a_plugin_understands_errors LABEL static COMMAND kunci_plugin_host)
+
+add_library(kunci_nesting_library SHARED build/odr/nesting_library.cpp)
+target_link_libraries(kunci_nesting_library PRIVATE kunci::kunci kunci_dev_settings)
+set_target_properties(kunci_nesting_library PROPERTIES CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
+kunci_add_program(kunci_nesting_host 20 build/odr/nesting_host.cpp)
+target_link_libraries(kunci_nesting_host PRIVATE kunci_nesting_library)
+kunci_add_test(static.a_shared_library_nests_a_recursive_mutex LABEL static COMMAND kunci_nesting_host)
+
+kunci_add_test(static.weight LABEL sources
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/build/weight_test.sh" "${CMAKE_CXX_COMPILER}" "${PROJECT_SOURCE_DIR}/include")
+
+file(GLOB compile_fail_tests CONFIGURE_DEPENDS RELATIVE "${CMAKE_CURRENT_SOURCE_DIR}/build/compile_fail" build/compile_fail/*.cpp)
+list(REMOVE_ITEM compile_fail_tests usual_mistakes.cpp)  # it has a script of its own, below
+foreach(file IN LISTS compile_fail_tests)
+    cmake_path(GET file STEM name)
+    set(compile "${CMAKE_CXX_COMPILER};-std=c++20;-I${PROJECT_SOURCE_DIR}/include;-Wall;-Wextra;-Werror=unused-result")
+    kunci_add_test(static.compile_fail.${name} LABEL static COMMAND "${CMAKE_COMMAND}"
+        "-DCOMPILE=${compile}" -DSOURCE=${CMAKE_CURRENT_SOURCE_DIR}/build/compile_fail/${file}
+        -P "${PROJECT_SOURCE_DIR}/tests/build/compile_fail/check.cmake")
+    set_property(TEST static.compile_fail.${name} APPEND PROPERTY LABELS compile_fail)
+endforeach()
+kunci_add_test(static.compile_fail.one_error LABEL static
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/build/compile_fail/one_error_test.sh" "${CMAKE_CXX_COMPILER}"
+        "${PROJECT_SOURCE_DIR}/include")
+set_property(TEST static.compile_fail.one_error APPEND PROPERTY LABELS compile_fail)
+
+# What compilers get wrong about coroutines. `tests/run --compilers` tries more of them.
+set(compilers "${CMAKE_CURRENT_SOURCE_DIR}/build/compilers")
+set(compile "${CMAKE_CXX_COMPILER}" -std=c++20 -DKUNCI_COMPILED "-I${PROJECT_SOURCE_DIR}/include")
+if(NOT KUNCI_ASIO_INCLUDE_DIR IN_LIST CMAKE_CXX_IMPLICIT_INCLUDE_DIRECTORIES)
+    list(APPEND compile -isystem "${KUNCI_ASIO_INCLUDE_DIR}")
+endif()
+function(kunci_add_compile_check name)
+    cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "COMMAND")
+    kunci_add_test(static.compilers.${name} LABEL static COMMAND ${arg_COMMAND})
+    set_property(TEST static.compilers.${name} APPEND PROPERTY LABELS compile_fail)
+endfunction()
+kunci_add_compile_check(usual_mistakes
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/build/compile_fail/usual_mistakes_test.sh" "${PROJECT_SOURCE_DIR}/include" ${compile})
+kunci_add_compile_check(old_boost_is_refused
+    COMMAND bash "${compilers}/old_boost_test.sh" "${CMAKE_CXX_COMPILER}" "${PROJECT_SOURCE_DIR}/include")
+# With this option, g++ refuses some constant expressions.
+kunci_add_compile_check(ubsan_is_accepted COMMAND ${compile} -fsanitize=undefined -fsyntax-only
+    -include kunci/testing.hpp -include kunci/engine/protocol/acquire/wait/line.hpp -x c++ /dev/null)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+    if(TARGET kunci::hiredis)
+        kunci_add_test_program(kunci_destructors build/compilers/destructors.cpp)
+        target_link_libraries(kunci_destructors PRIVATE kunci_asio)
+        target_compile_options(kunci_destructors PRIVATE -fsanitize=address)
+        target_link_options(kunci_destructors PRIVATE -fsanitize=address)
+        kunci_add_test(static.compilers.destructors LABEL static REDIS
+            COMMAND bash "${compilers}/sanitized.sh" $<TARGET_FILE:kunci_destructors>)
+    endif()
+    if(CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)  # with the others, destructors.cpp runs such a lambda
+        kunci_add_test(static.compilers.owning_lambda_is_refused LABEL static COMMAND "${CMAKE_COMMAND}"
+            "-DCOMPILE=${compile}" "-DSOURCE=${compilers}/owning_lambda.cpp"
+            -P "${PROJECT_SOURCE_DIR}/tests/build/compile_fail/check.cmake")
+    endif()
+else()
+    kunci_add_compile_check(owning_lambda_is_accepted COMMAND ${compile} -fsyntax-only -DREJECT
+        -DASIO_HAS_CO_AWAIT=1 -DASIO_HAS_STD_COROUTINE=1 "${compilers}/owning_lambda.cpp")
+    kunci_add_compile_check(tokens_need_no_coroutines COMMAND ${compile} -fsyntax-only
+        "${compilers}/without_coroutines.cpp")
+endif()
+
+# Each check is first tested itself.
+set(layering "${PROJECT_SOURCE_DIR}/tests/lint/check-layering.sh")
+set(pages "${PROJECT_SOURCE_DIR}/tests/lint/check-pages.sh")
+kunci_add_test(static.layering_check_works LABEL sources
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/lint/layering_test.sh" "${layering}")
+kunci_add_test(static.layering LABEL sources COMMAND bash "${layering}" "${PROJECT_SOURCE_DIR}/include")
+set(command_includes "${PROJECT_SOURCE_DIR}/tests/lint/check-command-includes.sh")
+kunci_add_test(static.command_includes_check_works LABEL sources
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/lint/command_includes_test.sh" "${command_includes}")
+kunci_add_test(static.command_includes LABEL sources
+    COMMAND bash "${command_includes}" "${PROJECT_SOURCE_DIR}/examples/kunci")
+kunci_add_test(static.pages_check_works LABEL sources
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/lint/pages_test.sh" "${pages}")
+kunci_add_test(static.pages LABEL sources COMMAND bash "${pages}" "${PROJECT_SOURCE_DIR}")
+kunci_add_test(static.reference_builds LABEL static
+    COMMAND "${CMAKE_COMMAND}" --build "${PROJECT_BINARY_DIR}" --target kunci_reference)
+# Two builds must not run in one folder at once.
+set_tests_properties(static.headers_compile_alone static.reference_builds PROPERTIES RESOURCE_LOCK build_folder)
+kunci_add_test(static.every_report_is_answered LABEL sources
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/lint/reports_test.sh" "${CMAKE_CURRENT_SOURCE_DIR}")
+foreach(name output run)
+    kunci_add_test(static.parts.${name} LABEL sources COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/support/parts/${name}_test.sh")
+endforeach()
+kunci_add_test_program(kunci_stalling_tests HEADER_ONLY support/parts/stalling_tests.cpp)
+target_link_libraries(kunci_stalling_tests PRIVATE kunci_gtest_main)
+kunci_add_test(static.parts.repeat LABEL sources
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/support/parts/repeat_test.sh" $<TARGET_FILE:kunci_stalling_tests>)
+kunci_add_test(static.only_our_checks_have_werror LABEL sources
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/build/werror_test.sh" "${PROJECT_SOURCE_DIR}")
+kunci_add_test(static.shellcheck LABEL sources
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/lint/shellcheck_test.sh" "${PROJECT_SOURCE_DIR}")
+add_executable(kunci_print_scripts lint/print_scripts.cpp)
+target_link_libraries(kunci_print_scripts PRIVATE kunci::kunci kunci_dev_settings)
+kunci_add_test(static.luacheck LABEL sources
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/lint/luacheck_test.sh" $<TARGET_FILE:kunci_print_scripts>
+        "${PROJECT_SOURCE_DIR}/examples/kunci")
+kunci_add_test(static.python LABEL sources
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/lint/python_test.sh" "${PROJECT_SOURCE_DIR}")
+if(TARGET kunci_command)
+    kunci_add_test(static.command_docs LABEL sources
+        COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/lint/command_docs_test.sh" $<TARGET_FILE:kunci_command>
+            "${PROJECT_SOURCE_DIR}/examples/kunci")
+endif()

@@ -1,6 +1,0 @@
-#!/usr/bin/env bash
-# sanitized.sh PROGRAM ARGUMENT...: runs a program that has a sanitizer in it.
-set -euo pipefail
-source "$(dirname "${BASH_SOURCE[0]}")/../../cmake/dev-tools.sh"
-choose_sanitizer_launcher
-exec "${launcher[@]}" "$@"

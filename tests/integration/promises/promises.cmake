@@ -1,0 +1,9 @@
+# The promises and limits of the reference, on each kind of client. Include it after async.cmake.
+
+kunci_add_gtest(integration/promises integration/promises/asio_clients.cpp
+    integration/promises/blocking_clients.cpp integration/promises/callback_clients.cpp)
+target_link_libraries(kunci_promises_tests PRIVATE kunci_asio $<TARGET_NAME_IF_EXISTS:kunci_no_function_check>)
+kunci_needs(kunci_promises_tests KUNCI_WALL_CLOCK_SHIM kunci_wall_clock_shim)
+if(NOT KUNCI_SANITIZE)
+    kunci_repeat_over_tls(promises "*/LossInTime.*/blocking_the_*:*/LossInTime.*/asio_the_*:*/Destructor.ends_*")
+endif()

@@ -1,8 +1,0 @@
-# The promises and limits of the reference, on each kind of client. Include it after async.cmake.
-
-kunci_add_gtest(promises promises/asio_clients.cpp promises/blocking_clients.cpp promises/callback_clients.cpp)
-target_link_libraries(kunci_promises_tests PRIVATE kunci_asio $<TARGET_NAME_IF_EXISTS:kunci_no_function_check>)
-kunci_needs(kunci_promises_tests KUNCI_WALL_CLOCK_SHIM kunci_wall_clock_shim)
-if(NOT KUNCI_SANITIZE)
-    kunci_repeat_over_tls(promises "*/LossInTime.*/blocking_the_*:*/LossInTime.*/asio_the_*:*/Destructor.ends_*")
-endif()

@@ -1,0 +1,66 @@
+# The mutual-exclusion campaign: one test for each class of faults.
+kunci_add_test_program(kunci_campaign stress/campaign/campaign.cpp)
+kunci_needs(kunci_campaign KUNCI_WALL_CLOCK_SHIM kunci_wall_clock_shim)
+kunci_repeat_after_stall(kunci_campaign)
+
+# Under a sanitizer what counts is that everything runs once; each class by itself is for the rules of a lock.
+if(KUNCI_SANITIZE)
+    set(campaign_classes everything kinds-everything)
+    set(campaign_seconds 10)
+    set(quorum_classes everything)
+else()
+    set(campaign_classes none links lost-replies stalls restarts errors workers clocks everything threads waiters
+        kinds kinds-everything)
+    set(campaign_seconds 20)
+    if(KUNCI_BRIEF_TESTS)
+        set(campaign_seconds 5)
+    endif()
+    set(quorum_classes everything data-loss threads waiters kinds kinds-everything)
+endif()
+
+function(add_campaign name)
+    add_test(NAME campaign.${name} COMMAND kunci_campaign --seed 1 ${ARGN})
+    set_tests_properties(campaign.${name} PROPERTIES LABELS campaign TIMEOUT ${KUNCI_HANG_LIMIT} COST 500)
+    # Slowed down by a sanitizer and by five other tests, a client cannot give anything back in time.
+    if(KUNCI_SANITIZE)
+        set_tests_properties(campaign.${name} PROPERTIES RUN_SERIAL ON)
+    endif()
+endfunction()
+foreach(class IN LISTS campaign_classes)
+    add_campaign(${class} --class ${class} --seconds ${campaign_seconds})
+endforeach()
+if(NOT KUNCI_SANITIZE)
+    add_campaign(unequal --class unequal --seconds 10)  # the first turn over the slow link takes most of that
+endif()
+if(KUNCI_HAS_TLS)
+    add_campaign(links-over-tls --class links --seconds 10)
+    set_tests_properties(campaign.links-over-tls PROPERTIES ENVIRONMENT KUNCI_TEST_TLS=1)
+endif()
+# Their limit of 0.3 s has no slack, so they run alone, and not under a sanitizer.
+if(NOT KUNCI_SANITIZE)
+    add_campaign(failover --class failover --seconds 7)
+    add_campaign(cluster --class cluster --seconds 1)  # it goes on until each kind of fault has happened
+    set(seconds 20)
+    if(KUNCI_BRIEF_TESTS)  # the first round is always completed
+        set(seconds 1)
+    endif()
+    add_campaign(neighbours-with-sentinels --class neighbours --seconds ${seconds})
+    add_campaign(neighbours-in-clusters --class neighbours --seconds ${seconds} --seed 2)
+    set_tests_properties(campaign.failover campaign.cluster campaign.neighbours-with-sentinels
+        campaign.neighbours-in-clusters PROPERTIES RUN_SERIAL ON)
+endif()
+# Shorter, since `tests/run --long` takes its time for all of them.
+foreach(class IN LISTS quorum_classes)
+    set(seconds 5)
+    if(class STREQUAL "waiters" AND NOT KUNCI_BRIEF_TESTS)  # it has only one lock
+        set(seconds 15)
+    endif()
+    add_campaign(${class}-on-five-servers --class ${class} --servers 5 --seconds ${seconds})
+    # Six at once on two processors: hardly a command was answered in its 150 ms.
+    set_tests_properties(campaign.${class}-on-five-servers PROPERTIES RESOURCE_LOCK crowd)
+endforeach()
+
+# One build is enough: the release is the same in all of them.
+if(NOT KUNCI_SANITIZE AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+    include(${CMAKE_CURRENT_LIST_DIR}/releases.cmake)
+endif()
