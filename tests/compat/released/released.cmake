@@ -8,6 +8,8 @@ set(released_without_redis
     27c95ef_options.cpp
     27c95ef_own_connection.cpp
     27c95ef_testing.cpp
+    4c91b89_headers.cpp
+    4c91b89_options.cpp
     9e9e210_options.cpp
     aa1be34_own_clock.cpp
     aa1be34_own_connection.cpp
@@ -26,6 +28,7 @@ set(released_without_redis
 # These need hiredis, but no server.
 set(released_with_hiredis
     27c95ef_addresses.cpp
+    4c91b89_addresses.cpp
     9e9e210_addresses.cpp
     9e9e210_headers.cpp
     9e9e210_work.cpp
@@ -38,6 +41,10 @@ set(released_with_hiredis
     c5b4313_own_names.cpp)
 set(released_with_redis
     27c95ef_storage.cpp
+    4c91b89_admin.cpp
+    4c91b89_event_loop.cpp
+    4c91b89_mutexes.cpp
+    4c91b89_storage.cpp
     9e9e210_event_loop.cpp
     9e9e210_own_connection.cpp
     9e9e210_sentinel.cpp
@@ -101,7 +108,7 @@ foreach(file IN LISTS released_header_only)
     kunci_add_test(released.${name} LABEL released COMMAND $<TARGET_FILE:kunci_released_${name}>)
 endforeach()
 
-set(released_scripts 9e9e210_command.sh ab1d898_command.sh c4a466b_command.sh c5b4313_command.sh)
+set(released_scripts 4c91b89_command.sh 9e9e210_command.sh ab1d898_command.sh c4a466b_command.sh c5b4313_command.sh)
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" ${released_scripts})
 if(TARGET kunci_command)
     add_dependencies(kunci_released kunci_command)

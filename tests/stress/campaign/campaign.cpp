@@ -45,9 +45,9 @@ A run that has seen too little to prove anything is followed by one that is twic
 rules. If none has proved anything after four minutes, the campaign fails. If only time limits were broken, and stalls
 of the machine can explain that, the exit code is 75. ctest then runs the campaign again.
 
-With --release 27c95ef, c5b4313, ab1d898, 9e9e210 or c4a466b, every second process runs that release of kunci instead
-of this tree. That needs the target kunci_released_workers, built with g++ and without a sanitizer, in a clone that has
-the history. --last-release means --release c4a466b.
+With --release and the commit of a release from 27c95ef on, every second process runs that release of kunci instead of
+this tree. That needs the target kunci_campaign_worker_COMMIT, built with g++ and without a sanitizer, in a clone that
+has the history. --last-release means --release 4c91b89.
 
 The class failover has a master, two replicas and three sentinels. With --acknowledged-by 1, its locks count only
 once a replica has them. The class cluster has three masters with a replica each. It runs until each kind of
@@ -115,7 +115,7 @@ Settings parse(const std::vector<std::string>& arguments) {
         } else if (arguments[i] == "--release") {
             settings.release = value();
         } else if (arguments[i] == "--last-release") {
-            settings.release = "c4a466b";
+            settings.release = "4c91b89";
         } else if (arguments[i] == "--markdown") {
             settings.markdown = true;
         } else {
