@@ -2,6 +2,7 @@
 
 import contextlib
 import io
+import random
 import tempfile
 import unittest
 from pathlib import Path
@@ -99,6 +100,19 @@ class Figures(Fixture):
             self.prepare(program, CALM, overlaps=[1, 0])
         self.expect(1, f"^OVERLAP WITHOUT A FAULT.*{CALM} 0\n.*1 figures fail")
         self.expect(1, "^OVERLAP WITHOUT A FAULT", "--cases", CALM)
+
+    def test_a_new_overlap_in_a_quarter_of_the_runs_fails_wherever_those_runs_lie(self) -> None:
+        dice = random.Random(1)
+        for case, heading, options in [(FAULTS, "WORSE: overlaps", ["--brief"]), (CALM, "OVERLAP WITHOUT", [])] * 4:
+            overlaps = [float(dice.random() < 0.25) for _ in range(max(CRITICAL_T))]
+            with self.subTest(case=case, overlaps=overlaps):
+                self.prepare(self.candidate, case, overlaps=overlaps)
+                self.expect(1, f"^{heading}", "--cases", case, *options)
+
+    def test_a_rare_overlap_that_the_baseline_shows_in_other_runs_passes(self) -> None:
+        self.prepare(self.baseline, FAULTS, overlaps=[0] * 19 + [1])
+        self.prepare(self.candidate, FAULTS, overlaps=[1] + [0] * 19)
+        self.expect(0, "^passed")
 
     def test_old_overlaps_under_faults_pass(self) -> None:
         for program in (self.baseline, self.candidate):

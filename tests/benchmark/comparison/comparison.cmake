@@ -1,6 +1,6 @@
 # Ordinary workloads on the tree and on the last release. README.md has the method.
 
-set(last_release c4a466b)
+set(last_release 4c91b89)
 set(KUNCI_COMPARE_WITH "" CACHE STRING "Further commits, for each of which there is a target kunci_workloads_COMMIT")
 
 include(${PROJECT_SOURCE_DIR}/tests/support/cmake/releases.cmake)
@@ -50,12 +50,12 @@ set(workloads $<TARGET_FILE:kunci_workloads>)
 
 add_workloads_of_releases(kunci_comparison ${last_release} ${KUNCI_COMPARE_WITH})
 add_python_test(comparison with_the_last_release compare.py ${workloads}_${last_release} ${workloads}
-    --accepted "${CMAKE_CURRENT_LIST_DIR}/accepted.ini")
+    --accepted "${CMAKE_CURRENT_LIST_DIR}/accepted.ini" $<$<BOOL:${KUNCI_BRIEF_TESTS}>:--brief>)
 add_python_test(comparison judges_rightly compare_test.py)
 add_python_test(comparison workloads_do_what_they_say workloads_test.py ${workloads}_${last_release})
 
-add_workloads_of_releases(kunci_calibration 9e9e210 c4a466b)
-add_python_test(calibration finds_what_0.5.0_costs known_costs_test.py ${workloads}_9e9e210 ${workloads}_c4a466b)
+add_workloads_of_releases(kunci_calibration 9e9e210 c4a466b 4c91b89)
+add_python_test(calibration finds_known_costs known_costs_test.py ${workloads})
 foreach(offset 1000 2000)
     add_python_test(calibration other_seeds_raise_no_alarm_${offset} compare.py ${workloads} ${workloads}
         --simulation-offset ${offset})

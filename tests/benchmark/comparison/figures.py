@@ -20,6 +20,7 @@ FIGURES = {
     "overlap_ms": Figure(0.25, 10),
     "lost_guards": Figure(0.10, 0.1),
     "errors": Figure(0.20, 0.5),
+    "timeouts": Figure(0.20, 2),
     "grants": Figure(0.03, 0.5, more_is_better=True),
     "wait_p50_ms": Figure(0.15, 0.05),
     "wait_p99_ms": Figure(0.25, 0.05),
@@ -32,7 +33,7 @@ FIGURES = {
 SIGNIFICANCE_LEVEL = 1e-5
 # The numbers of seeds after which a case is judged, each with the critical value of a one-sided t-test at about that
 # level. Fewer than 8 seeds prove nothing, since small counts can agree by chance.
-CRITICAL_T = {1: None, 2: None, 4: None, 8: 10.0, 16: 6.1, 32: 5.0}
+CRITICAL_T = {1: None, 2: None, 4: None, 8: 10.0, 16: 6.1, 32: 5.0, 64: 4.6, 128: 4.4}
 
 
 def t_test_is_significant(costs: list[float]) -> bool:

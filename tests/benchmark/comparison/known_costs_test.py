@@ -1,25 +1,36 @@
-"""Tests that the comparison finds what 0.5.0 is known to cost beyond 0.4.0.
+"""Tests that the comparison finds the known costs of earlier releases.
 
-Usage: known_costs_test.py PROGRAM-OF-0.4.0 PROGRAM-OF-0.5.0
+Usage: known_costs_test.py PROGRAM. The program of a release is named PROGRAM_COMMIT.
 """
 
 import sys
 import unittest
-from fnmatch import fnmatchcase
 from pathlib import Path
 
-from report import Report
 from sampling import sample
 from verdict import Verdict
 from workload_program import Program
 
-verdict: Verdict
+COMMITS = {"0.4.0": "9e9e210", "0.5.0": "c4a466b", "0.6.0": "4c91b89"}
+program: str
 
 
-class KnownCosts(unittest.TestCase):
+def release(version: str) -> Program:
+    return Program(Path(f"{program}_{COMMITS[version]}"))
+
+
+class Costs(unittest.TestCase):
+    baseline: str
+    candidate: str
+
     def expect(self, figure: str, pattern: str, factor: float) -> None:
-        found = [each for each in verdict.regressions if each.figure == figure and fnmatchcase(each.case, pattern)]
+        verdict = Verdict(sample(release(self.baseline), release(self.candidate), pattern), acceptances=[])
+        found = [each for each in verdict.regressions if each.figure == figure]
         self.assertTrue(any(each.after > factor * each.before for each in found), found)
+
+
+class CostsOfVersion5(Costs):
+    baseline, candidate = "0.4.0", "0.5.0"
 
     def test_a_redlock_loses_guards_when_a_restart_follows_a_stall(self) -> None:
         self.expect("lost_guards", "*/redlock/*/faults_stall_restart", factor=5)
@@ -34,10 +45,22 @@ class KnownCosts(unittest.TestCase):
         self.expect("wait_p99_ms", "use_100_one_client/one_server/*/calm", factor=2)
 
 
+class CostsOfVersion6(Costs):
+    baseline, candidate = "0.5.0", "0.6.0"
+
+    def test_a_worker_keeps_a_redlock_from_more_waiters(self) -> None:
+        self.expect("timeouts", "worker_beside_waiters/redlock/rtt_2ms/calm", factor=2)
+
+    def test_one_far_server_multiplies_the_requests(self) -> None:
+        """0.5.0 has this cost too, so it shows only between two cases."""
+        def requests(round_trips: str) -> float:
+            case = f"try_beside_waiters/redlock/rtt_{round_trips}/hold_0.1-3000ms/event_loop"
+            return release(self.candidate).measure(case, range(1))[0]["requests_per_grant"]
+        self.assertGreater(requests("0.2ms_far_2ms"), 2 * requests("2ms"))
+
+
 if __name__ == "__main__":
-    if len(sys.argv) != 3:
+    if len(sys.argv) < 2:
         sys.exit(__doc__)
-    baseline, candidate = (Program(Path(each)) for each in sys.argv[1:])
-    verdict = Verdict(sample(baseline, candidate), acceptances=[])
-    Report(baseline, candidate, is_verbose=False).print_verdict(verdict)
-    unittest.main(argv=sys.argv[:1])
+    program = sys.argv.pop(1)
+    unittest.main()

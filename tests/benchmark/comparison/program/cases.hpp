@@ -25,7 +25,9 @@ struct Case {
                                "real_redis"};
     std::ostringstream name;
     name << workload.name << (conditions.servers == 1 ? "/one_server" : "/redlock");
-    name << "/rtt_" << conditions.round_trip / ms << "ms/";
+    name << "/rtt_" << conditions.round_trip / ms << "ms";
+    if (conditions.far_round_trip) name << "_far_" << *conditions.far_round_trip / ms << "ms";
+    name << '/';
     if (workload.draws_hold_times())
         name << "hold_" << conditions.hold_times.shortest / ms << '-' << conditions.hold_times.longest / ms
              << "ms/";
@@ -49,6 +51,10 @@ struct Case {
         all.push_back({servers, 200us, ranges.front(), Mode::calm});  // longer holds hardly tell it from 2 ms
         all.push_back({servers, 2ms, whole_range, Mode::event_loop});
         all.push_back({servers, 2ms, whole_range, Mode::real_redis});
+    }
+    for (const Duration far_round_trip : {2ms, 30ms}) {  // another zone, and another region
+        for (const Mode mode : {Mode::calm, Mode::event_loop, Mode::partition_then_flush})
+            all.push_back({3, 200us, whole_range, mode, far_round_trip});
     }
     return all;
 }

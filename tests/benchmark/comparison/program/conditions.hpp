@@ -3,6 +3,7 @@
 #include <kunci/time.hpp>
 
 #include <cstddef>
+#include <optional>
 
 namespace kunci::comparison {
 
@@ -25,6 +26,8 @@ struct Conditions {
     Duration round_trip;
     HoldTimes hold_times;
     Mode mode;
+    /// The round trip to the one server of a Redlock that is further away, if there is such a server.
+    std::optional<Duration> far_round_trip = std::nullopt;
 
     [[nodiscard]] bool has_faults() const {
         return mode == Mode::stall_then_restart || mode == Mode::partition_then_flush;

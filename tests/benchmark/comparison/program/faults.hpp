@@ -14,13 +14,9 @@ namespace kunci::comparison {
 namespace faults {
 
 inline void stall(Run& run, std::size_t server, Duration span) {
-    const auto delay_commands = [&](Duration delay) {
-        for (std::size_t client = 0; client < run.clients.size(); ++client)
-            run.simulation.delay(client, server, delay);
-    };
     for (const Duration end = run.now() + span; run.now() < end; run.sleep(std::chrono::milliseconds{20}))
-        delay_commands(end - run.now());
-    delay_commands(Duration::zero());
+        run.delay_commands(server, end - run.now());
+    run.delay_commands(server, Duration::zero());
 }
 
 inline void partition(Run& run, std::size_t server, Duration span) {

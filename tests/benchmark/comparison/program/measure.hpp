@@ -94,17 +94,18 @@ struct Seeds {
 [[nodiscard]] inline Figures measure(const Case& measured, Seeds seeds, std::ostream* trace) {
     const bool is_real = measured.conditions.mode == Mode::real_redis;
     testing::Simulation simulation{world_of(measured), seeds.simulation, trace};
-    Run run{simulation, measured.conditions, Random{seeds.workload}};
+    // Most cases get few seeds. Together they still see each server far away, and many timings of the faults.
+    Random of_case{seeds.workload, name_of(measured.workload, measured.conditions)};
+    Run run{simulation, measured.conditions, Random{seeds.workload},
+            of_case.below(measured.conditions.servers)};
+    run.delay_commands(run.far_server, Duration::zero());
     Figures costs;
     simulation.client(0).start([&] {
         costs = is_real ? perform_on_real_servers(run, measured.workload)
                         : perform_on_simulated_servers(run, measured.workload);
     });
-    if (measured.conditions.has_faults()) {
-        // Most cases get few seeds. Together they still see many timings of the faults.
-        const Random random{seeds.workload, name_of(measured.workload, measured.conditions)};
-        simulation.at(Duration::zero(), [&run, random] { inject_faults(run, random); });
-    }
+    if (measured.conditions.has_faults())
+        simulation.at(Duration::zero(), [&] { inject_faults(run, of_case); });
     simulation.run(std::chrono::hours{1});
     if (simulation.broken()) throw std::runtime_error(simulation.broken()->what);
 

@@ -60,6 +60,7 @@ class Recorder {
     void add_wait(Duration wait) { waits_.push_back(wait); }
     void add_lost_guard() { ++lost_guards_; }
     void add_error() { ++errors_; }
+    void add_timeout() { ++timeouts_; }
 
     /// A lock is in use from a call of `lock` to the end of its `release`.
     void begin_use(Duration now) {
@@ -80,6 +81,7 @@ class Recorder {
                 {"wait_p99_ms", wait_in_ms(99)},
                 {"lost_guards", lost_guards_},
                 {"errors", errors_},
+                {"timeouts", timeouts_},
                 {"overlaps", overlaps_},
                 {"overlap_ms", std::chrono::duration<double, std::milli>{overlap_time_}.count()},
                 {"most_holders", most_holders_},
@@ -136,6 +138,7 @@ class Recorder {
     int grants_ = 0;
     int lost_guards_ = 0;
     int errors_ = 0;
+    int timeouts_ = 0;
     int overlaps_ = 0;
     int most_holders_ = 0;
     int users_ = 0;

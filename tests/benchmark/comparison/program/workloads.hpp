@@ -2,6 +2,7 @@
 
 #include "idle_workloads.hpp"
 #include "traffic.hpp"
+#include "worker.hpp"
 
 #include <cstddef>
 #include <functional>
@@ -44,6 +45,7 @@ struct Workload {
         {"1000_guards", 1, keep_1000_guards},
         {"try_beside_waiters", 4, Traffic{.load = 0.6, .customise = first_client_only_tries},
          OnRedlock::also_real},
+        {"worker_beside_waiters", 5, work_beside_waiters},
         {"readers", 4, Traffic{.load = 1, .customise = mostly_read}},
         {"semaphore", 4, Traffic{.load = 2, .customise = limit_to_three}, OnRedlock::never},
         {"lock_all", 4, Traffic{.load = 0.5, .customise = take_three_of_twelve_keys}}};
