@@ -156,10 +156,10 @@ kunci_add_test(static.every_report_is_answered LABEL sources
 foreach(name output run)
     kunci_add_test(static.parts.${name} LABEL sources COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/support/parts/${name}_test.sh")
 endforeach()
-kunci_add_test_program(kunci_stalling_tests HEADER_ONLY support/parts/stalling_tests.cpp)
+kunci_add_test_program(kunci_stalling_tests HEADER_ONLY support/self_test/stalling_tests.cpp)
 target_link_libraries(kunci_stalling_tests PRIVATE kunci_gtest_main)
 kunci_add_test(static.parts.repeat LABEL sources
-    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/support/parts/repeat_test.sh" $<TARGET_FILE:kunci_stalling_tests>)
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/support/self_test/repeat_after_stall_test.sh" $<TARGET_FILE:kunci_stalling_tests>)
 kunci_add_test(static.only_our_checks_have_werror LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/build/werror_test.sh" "${PROJECT_SOURCE_DIR}")
 kunci_add_test(static.shellcheck LABEL sources

@@ -68,7 +68,7 @@ set(released_with_redis
 set(released_header_only
     27c95ef_headers.cpp
     9e9e210_assert.cpp)
-kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.cpp" ${released_without_redis} ${released_with_hiredis}
+kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]*.cpp" ${released_without_redis} ${released_with_hiredis}
     ${released_with_redis} ${released_header_only})
 
 if(NOT TARGET kunci::hiredis)
@@ -109,7 +109,7 @@ foreach(file IN LISTS released_header_only)
 endforeach()
 
 set(released_scripts 4c91b89_command.sh 9e9e210_command.sh ab1d898_command.sh c4a466b_command.sh c5b4313_command.sh)
-kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" ${released_scripts})
+kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*_command.sh" ${released_scripts})
 if(TARGET kunci_command)
     add_dependencies(kunci_released kunci_command)
     foreach(file IN LISTS released_scripts)
