@@ -39,8 +39,8 @@ class Orphans : public ::testing::TestWithParam<Setting> {
     }
 
     /// Runs `program` in a child, with a client that has connected. The child then ends without destructors,
-    /// as soon as two commands with the key wait at the server. Returns when the server has dropped it.
-    void run_into_stall(const std::function<void(Client&)>& program) {
+    /// as soon as two commands with the key wait at the server. Expects that the server then drops it, and has no key.
+    void expect_no_key_after(const std::function<void(Client&)>& program) {
         const bool has_run = holds_in_child([&]() -> bool {
             const std::unique_ptr<Runtime> runtime = new_runtime();
             Client locks = runtime->client({url_of(port_)}, {.operation_timeout = 150ms});
@@ -49,11 +49,13 @@ class Orphans : public ::testing::TestWithParam<Setting> {
             ::_exit(poll_until([&] { return most_unread_at(port_) >= 2 * key_.size(); }, 2s) ? 0 : 1);
         });
         server_.resume();
-        EXPECT_TRUE(has_run) << repeat_if_stalled(100ms);
+        // A stall of the machine can keep a command from being sent. It excuses no key once both are at the server.
+        ASSERT_TRUE(has_run) << repeat_if_stalled(100ms);
         const auto is_dropped = [&] {
             return server_.cli({"CLIENT", "LIST"}).find("addr=127.") == std::string::npos;
         };
         EXPECT_TRUE(poll_until(is_dropped, in_the_end));
+        EXPECT_EQ(server_.cli({"EXISTS", "lock:" + key_}), "0");
     }
 
     /// Also for a child, which cannot wait for the server as its parent does.
@@ -77,8 +79,6 @@ class Orphans : public ::testing::TestWithParam<Setting> {
             EXPECT_TRUE(drop_packets_at(fd));
         }
     }
-
-    [[nodiscard]] bool is_taken() const { return server_.command({"EXISTS", "lock:" + key_}).integer() == 1; }
 
     const AsOnKernel kernel_{GetParam().kernel};
     /// So long that the unread bytes tell whether a second command has come.
@@ -119,16 +119,15 @@ INSTANTIATE_TEST_SUITE_P(On, Orphans, ::testing::ValuesIn(settings),
 
 #if KUNCI_TEST_CHILDREN_CAN_HAVE_THREADS()
 TEST_P(Orphans, none_of_an_acquire_that_is_given_up_in_a_stall_before_the_process_ends) {
-    run_into_stall([&](Client& locks) {
+    expect_no_key_after([&](Client& locks) {
         stall();
         std::error_code error;
         static_cast<void>(locks.try_acquire(key_, {.ttl = 1h}, error));
     });
-    EXPECT_FALSE(is_taken()) << repeat_if_stalled(100ms);
 }
 
 TEST_P(Orphans, none_of_a_release_that_follows_an_unanswered_refresh_before_the_process_ends) {
-    run_into_stall([&](Client& locks) {
+    expect_no_key_after([&](Client& locks) {
         LockToken token = locks.acquire(key_, {.ttl = 1h, .wait_timeout = 10s});
         std::error_code error;
         locks.refresh(token, 1h, error);  // so that the server has the script
@@ -136,7 +135,6 @@ TEST_P(Orphans, none_of_a_release_that_follows_an_unanswered_refresh_before_the_
         locks.refresh(token, 1h, error);
         locks.release(token, error);
     });
-    EXPECT_FALSE(is_taken()) << repeat_if_stalled(100ms);
 }
 #endif
 
@@ -150,10 +148,12 @@ TEST_P(Orphans, none_of_a_last_release_that_a_stalled_server_reads_after_the_cli
         std::error_code error;
         locks.release(token, error);
         EXPECT_TRUE(error);
+        // A stall of the machine can keep the release from being sent. It excuses no key once the release is there.
+        ASSERT_GE(most_unread_at(port_), key_.size()) << repeat_if_stalled(100ms);
     }
     runtime->end();
     server_.resume();
-    EXPECT_TRUE(gone(server_, "lock:" + key_, 1s + slack)) << repeat_if_stalled(100ms);
+    EXPECT_TRUE(gone(server_, "lock:" + key_, 1s + slack));
 }
 
 TEST_P(Orphans, none_of_an_acquire_that_is_given_up_in_a_partition_before_the_client_ends) {

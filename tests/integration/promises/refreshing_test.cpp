@@ -37,7 +37,7 @@ TEST_P(Refreshing, leaves_nothing_behind_a_release_though_the_link_is_slow_and_u
     }
     EXPECT_GT(released_in_time, 0) << repeat_if_stalled(25ms);
     let_pass(60ms);
-    EXPECT_FALSE(servers_.is_taken()) << repeat_if_stalled(50ms);
+    EXPECT_TRUE(servers_.all_lose("k", slack));
 }
 
 // redisson/redisson#3194
