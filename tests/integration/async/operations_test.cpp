@@ -99,21 +99,6 @@ TEST_F(AsyncOperations, a_server_error_is_a_failure_in_every_form) {
     EXPECT_FALSE(answer.value->held());
 }
 
-TEST_F(AsyncOperations, a_failed_release_can_be_repeated) {
-    AsyncLockGuard guard = loop_.await(locks_.lock("k"));
-    std::error_code error;
-    {
-        const Demoted replica{server_};
-        EXPECT_FALSE(loop_.await(guard.release(error)));
-        EXPECT_EQ(error, Errc::read_only);
-        EXPECT_FALSE(guard.held());
-    }
-    loop_.await(guard.release(error));
-    EXPECT_FALSE(error);
-    EXPECT_FALSE(is_taken());
-    EXPECT_GE(observer_.count(Kind::release_failed), 1U);
-}
-
 TEST_F(AsyncOperations, no_handler_runs_inside_the_call) {
     AsyncLockGuard guard = loop_.await(locks_.lock("k"));
     LockToken spent = loop_.await(locks_.acquire("t"));

@@ -1,6 +1,6 @@
 // An attempt to acquire is held back on its way, the next one succeeds, the tenure ends, and then the first one reaches
 // the server: a ghost, which nobody holds. Its client lays it within two operation timeouts, by whatever door the
-// tenure has left; nobody has to wait for the TTL. The same on the model server: unit/tasks/ghosts_test.cpp.
+// tenure has left; nobody has to wait for the TTL. unit/tasks/ghosts_test.cpp has each of those ways.
 #include <kunci/scripts/lock_scripts.hpp>
 
 #include "support/locks_on_redis.hpp"
@@ -37,12 +37,6 @@ class GhostsOnRedis : public ::testing::Test {
         warm_up(*locks_);
     }
 
-    /// Acquired by its second attempt; the first one is held back.
-    LockGuard guard_in_doubt(bool auto_refresh) {
-        relay_.hold_open_connections();
-        return locks_->lock("k", {.ttl = ttl, .wait_timeout = 10s, .auto_refresh = auto_refresh});
-    }
-
     void let_the_ghost_come() {
         const auto before = sets_executed();
         relay_.heal();
@@ -67,20 +61,9 @@ class GhostsOnRedis : public ::testing::Test {
 };
 
 TEST_F(GhostsOnRedis, of_a_guard_that_was_released_are_laid) {
-    auto guard = guard_in_doubt(true);
-    EXPECT_TRUE(guard.release());
-    expect_ghost_to_be_laid();
-}
-
-TEST_F(GhostsOnRedis, of_a_guard_whose_scope_has_ended_are_laid) {
-    { const auto guard = guard_in_doubt(true); }
-    expect_ghost_to_be_laid();
-}
-
-TEST_F(GhostsOnRedis, of_a_token_that_was_released_are_laid) {
     relay_.hold_open_connections();
-    auto token = locks_->acquire("k", {.ttl = ttl, .wait_timeout = 10s});
-    EXPECT_TRUE(locks_->release(token));
+    auto guard = locks_->lock("k", {.ttl = ttl, .wait_timeout = 10s});
+    EXPECT_TRUE(guard.release());
     expect_ghost_to_be_laid();
 }
 
@@ -92,37 +75,12 @@ TEST_F(GhostsOnRedis, of_a_guard_that_was_lost_are_laid_though_the_guard_lives) 
     expect_ghost_to_be_laid();
 }
 
-TEST_F(GhostsOnRedis, of_an_acquire_that_was_refused_in_the_end_are_laid) {
-    auto owner = stranger_.acquire("k");
-    relay_.hold_open_connections();
-    EXPECT_FALSE(locks_->try_lock("k", {.ttl = ttl, .wait_timeout = 1500ms}));
-    EXPECT_TRUE(stranger_.release(owner));
-    expect_ghost_to_be_laid();
-}
-
 TEST_F(GhostsOnRedis, of_an_acquire_that_failed_are_laid) {
     relay_.hold_open_connections();
     relay_.refuse();
     std::error_code error;
     EXPECT_FALSE(locks_->try_lock("k", {.ttl = ttl, .wait_timeout = 600ms}, error));
     EXPECT_TRUE(error == Errc::maybe_executed) << error.message();
-    expect_ghost_to_be_laid();
-}
-
-TEST_F(GhostsOnRedis, of_an_acquire_that_was_cancelled_are_laid) {
-    auto owner = stranger_.acquire("k");
-    relay_.hold_open_connections();
-    std::stop_source cancel;
-    std::error_code error;
-    std::jthread canceller{[&] {
-        const auto sent_twice = [&] { return relay_.accepted() >= 2; };
-        EXPECT_TRUE(poll_until(sent_twice, 10s));
-        cancel.request_stop();
-    }};
-    EXPECT_FALSE(locks_->lock("k", {.ttl = ttl, .wait_timeout = 30s, .cancel = cancel.get_token()}, error));
-    EXPECT_TRUE(error == Errc::cancelled) << error.message();
-    canceller.join();
-    EXPECT_TRUE(stranger_.release(owner));
     expect_ghost_to_be_laid();
 }
 
