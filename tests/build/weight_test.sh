@@ -62,6 +62,8 @@ if said=$(compile forgotten engine.cpp -Wfatal-errors 2>&1); then fail 'src.hpp 
 # Each compiler and standard library has its own number, so the bound holds for one pair. It is an alarm, a tenth above
 # the count: look for an accident when it goes off, and otherwise raise it. Do not make code less clear for it.
 most_functions=18000
+# The optimiser also works on functions that it then throws away; factory.hpp says how they come about.
+most_optimised_functions=1000
 if "$compiler" -std=c++20 -E -x c++ - >/dev/null 2>&1 <<'PROBE'; then
 #include <hiredis/hiredis.h>
 #include <version>
@@ -76,6 +78,12 @@ PROBE
     [ "$functions" -gt 1000 ] || fail 'the functions of hello were not listed'
     [ "$functions" -le "$most_functions" ] ||
         fail "hello has more than $most_functions functions; see 'Compile time' in tests/benchmark/README.md"
+
+    "$compiler" -std=c++20 -O2 -Iinclude -c uses.cpp -include kunci/hiredis.hpp -fdump-tree-einline=optimised
+    functions=$(grep -c '^;; Function' optimised)
+    echo "a further file: $functions optimised functions"
+    [ "$functions" -le "$most_optimised_functions" ] ||
+        fail "a file that makes no client optimises more than $most_optimised_functions functions"
 else
     echo 'hello: not counted; that needs g++ 12 with its own standard library, and hiredis'
 fi
