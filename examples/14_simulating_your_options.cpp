@@ -3,7 +3,6 @@
 #include <kunci/testing/simulation.hpp>
 
 #include <chrono>
-#include <cstdint>
 #include <cstdio>
 
 using namespace std::chrono_literals;
@@ -19,9 +18,9 @@ int main() {
                                       .duration = 10min,
                                       .likelihoods = {.lost_request = 0.02, .pause_in_use = 0.001, .cut = 3}};
     kunci::testing::Experience all;
-    for (std::uint64_t seed = 0; seed < 30; ++seed) {
+    for (unsigned seed = 0; seed < 30; ++seed) {
         const kunci::testing::Schedule schedule = simulate(world, seed);
-        if (schedule.broken) std::printf("seed %d: %s\n", int(seed), schedule.broken->what.c_str());
+        if (schedule.broken) std::printf("seed %u: %s\n", seed, schedule.broken->what.c_str());
         all += schedule.experience;
     }
     std::printf("acquired %zu times, busy %zu, no answer %zu, lost %zu\n", all.acquired, all.busy, all.failed,

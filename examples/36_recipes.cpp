@@ -94,7 +94,8 @@ bool no_more_than_eight_cores_are_used(const std::string& url) {
     std::atomic<bool> is_kept = true;
     on_six_clients(url, [&](kunci::LockOperations& locks, std::size_t client) {
         const auto cores = take_cores(locks, client + 1);
-        if ((in_use += cores.size()) > 8) is_kept = false;
+        const std::size_t now_in_use = in_use += cores.size();
+        if (now_in_use > 8) is_kept = false;
         std::this_thread::sleep_for(2ms);  // the work
         in_use -= cores.size();
     });

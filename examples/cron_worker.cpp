@@ -48,7 +48,7 @@ int main(int argc, char** argv) {
         return 2;
     }
     try {
-        return run(argv[1], argv[2], Seconds{std::atof(argv[3])});
+        return run(argv[1], argv[2], Seconds{std::strtod(argv[3], nullptr)});
     } catch (const std::exception& error) {
         std::fprintf(stderr, "%s: %s\n", argv[2], error.what());
         return 1;

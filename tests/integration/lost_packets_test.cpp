@@ -247,7 +247,7 @@ TEST_F(ResetAtClose, is_lifted_for_a_recall_and_returns_with_the_next_acquire) {
     static_cast<void>(connection.execute(Command{"LATE"}, within(250ms), Command{"RECALL"}));
     ASSERT_FALSE(would_be_reset()) << repeat_if_stalled(100ms);
 
-    auto leave = start(connection, "LEAVE");
+    [[maybe_unused]] auto leave = start(connection, "LEAVE");
     ScriptedServer::read(server->fd(), "LEAVE");
     EXPECT_FALSE(would_be_reset());
 
@@ -264,7 +264,7 @@ TEST_F(ResetAtClose, is_lifted_for_a_recall_and_returns_with_the_next_acquire) {
 // As on a Redlock, whose other servers have granted the lock.
 TEST_F(ResetAtClose, is_lifted_for_a_release_behind_an_awaited_acquire) {
     HiredisConnection connection{url()};
-    auto acquire = start(connection, "ACQUIRE");
+    [[maybe_unused]] auto acquire = start(connection, "ACQUIRE");
     const End server = listener_.accept();
     ScriptedServer::read(server.fd(), "ACQUIRE");
     EXPECT_TRUE(poll_until([&] { return senders().empty(); }, patience));

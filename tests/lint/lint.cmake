@@ -1,119 +1,129 @@
-# clang-format, clang-tidy and actionlint. clang-tidy sees the library in the programs that instantiate it.
+# clang-format, clang-tidy and actionlint. The suite lint sees every file. The suite analyzer adds clang's static
+# analyzer for each example and each file of the command, which takes several times as long.
 
 find_program(KUNCI_ACTIONLINT actionlint)
 find_program(KUNCI_CLANG_FORMAT clang-format REQUIRED)
-find_program(KUNCI_CLANG_TIDY clang-tidy REQUIRED)
+# Older versions also search the system's headers, which is most of their time.
+find_program(KUNCI_CLANG_TIDY clang-tidy-22 REQUIRED)
+find_program(KUNCI_RUN_CLANG_TIDY run-clang-tidy-22 REQUIRED)
 
 file(GLOB_RECURSE formatted CONFIGURE_DEPENDS
     "${PROJECT_SOURCE_DIR}/include/*.hpp"
     "${PROJECT_SOURCE_DIR}/tests/*.hpp" "${PROJECT_SOURCE_DIR}/tests/*.cpp"
     "${PROJECT_SOURCE_DIR}/examples/*.hpp" "${PROJECT_SOURCE_DIR}/examples/*.cpp")
-list(FILTER formatted EXCLUDE REGEX "/tests/compat/released/usage/")  # given from outside, to be compiled unchanged
+list(FILTER formatted EXCLUDE REGEX "/released/usage/")  # given from outside, to be compiled unchanged
 kunci_add_test(lint.clang_format LABEL lint COMMAND "${KUNCI_CLANG_FORMAT}" --dry-run -Werror ${formatted})
 file(GLOB workflows CONFIGURE_DEPENDS "${PROJECT_SOURCE_DIR}/.github/workflows/*.yml")
 kunci_add_test(lint.actionlint LABEL lint COMMAND "${KUNCI_ACTIONLINT}" ${workflows})  # fails if there is no actionlint
 kunci_add_test(lint.finds_unnamed_guards LABEL lint
-    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/lint/guards_test.sh" "${PROJECT_SOURCE_DIR}" -idirafter "${KUNCI_ASIO_INCLUDE_DIR}")
+    COMMAND bash "${CMAKE_CURRENT_LIST_DIR}/guards_test.sh" "${PROJECT_SOURCE_DIR}" -idirafter "${KUNCI_ASIO_INCLUDE_DIR}")
 
-# kunci_add_tidy(<unit> <kind> <option>...). The kind says which files the unit answers for:
-#   library  all checks, for all that it includes; together these units instantiate the library
-#   program  all checks, for the files outside include/
-#   test     fewer checks, for the files in tests/
-set(tidy_list "${PROJECT_BINARY_DIR}/tidied.txt")
-file(WRITE "${tidy_list}" "")
-function(kunci_add_tidy unit kind)
-    cmake_path(RELATIVE_PATH unit BASE_DIRECTORY "${PROJECT_SOURCE_DIR}" OUTPUT_VARIABLE name)
-    string(REGEX REPLACE ".*/CMakeFiles/(.*)\\.dir/Unity/unity(_[0-9]+)_.*" "\\1\\2" name "${name}")  # a unity source
-    kunci_add_test(lint.clang_tidy.${name} LABEL lint COMMAND bash "${PROJECT_SOURCE_DIR}/tests/lint/cached-tidy.sh"
-        "${KUNCI_CLANG_TIDY}" "${PROJECT_BINARY_DIR}" "${unit}" ${kind} ${ARGN})
-    file(APPEND "${tidy_list}" "${unit}\t${kind}\n")
+# clang-tidy takes its checks from the folders above a source, and generated sources lie in the build folder.
+# With a malformed file, it would go on with its default checks.
+foreach(folder . examples tests)
+    configure_file("${PROJECT_SOURCE_DIR}/${folder}/.clang-tidy" "${PROJECT_BINARY_DIR}/${folder}/.clang-tidy" COPYONLY)
+    kunci_add_test(lint.${folder}/.clang-tidy LABEL lint
+        COMMAND "${KUNCI_CLANG_TIDY}" --verify-config "--config-file=${PROJECT_SOURCE_DIR}/${folder}/.clang-tidy")
+endforeach()
+
+# add_tidy(<suite> <name> <argument of clang-tidy>...)
+function(add_tidy suite name)
+    kunci_add_test(${suite}.clang_tidy.${name} LABEL ${suite}
+        COMMAND "${KUNCI_CLANG_TIDY}" -p "${PROJECT_BINARY_DIR}" --quiet ${ARGN})
 endfunction()
 
 # ---- the library, the examples and the command ----
 
-file(GLOB_RECURSE tidied CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}" "${PROJECT_SOURCE_DIR}/examples/*.cpp")
-if(NOT TARGET kunci_boost_redis)
-    list(FILTER tidied EXCLUDE REGEX "^examples/20_")
-endif()
-if(NOT KUNCI_GRPC_EXAMPLE)
-    list(FILTER tidied EXCLUDE REGEX "^examples/30_")
-endif()
-list(APPEND tidied cmake/kunci.cpp cmake/kunci-hiredis.cpp tests/build/odr/second.cpp tests/build/odr/plugin.cpp
-    tests/build/odr/plugin_host.cpp tests/lint/unincluded_headers.cpp)
-foreach(file IN LISTS tidied)
-    set(kind program)
-    if(file MATCHES "^examples/[0-9]|^cmake/|odr/second|unincluded_headers")
-        set(kind library)
+# add_merged(<path of the unit> [FILES <file>...] [PROGRAMS <file>...] [FLAGS <flag>...]): most of clang-tidy's time goes
+# into kunci's headers, so it gets many files as one unit. A program gets a namespace, and its includes stand before that.
+function(add_merged path)
+    cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "FILES;PROGRAMS;FLAGS")
+    list(TRANSFORM arg_FILES REPLACE ".+" "#include \"${PROJECT_SOURCE_DIR}/\\0\"" OUTPUT_VARIABLE lines)
+    set(bodies "")
+    foreach(program IN LISTS arg_PROGRAMS)
+        set(file "${PROJECT_SOURCE_DIR}/${program}")
+        set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${file}")
+        file(STRINGS "${file}" includes REGEX "^#include")
+        list(APPEND lines ${includes})
+        string(MAKE_C_IDENTIFIER "${program}" name)
+        list(APPEND bodies "namespace ${name} {" "#include \"${file}\"" "}")
+    endforeach()
+    list(REMOVE_DUPLICATES lines)
+    string(JOIN "\n" text ${lines} ${bodies} "")
+    set(source "${PROJECT_BINARY_DIR}/${path}.cpp")
+    file(CONFIGURE OUTPUT "${source}" CONTENT "@text@" @ONLY)
+
+    cmake_path(GET path FILENAME name)
+    set(target kunci_merged_${name})  # never built; it gives clang-tidy the flags
+    add_library(${target} OBJECT EXCLUDE_FROM_ALL "${source}")
+    target_link_libraries(${target} PRIVATE kunci::compiled kunci::hiredis kunci_asio kunci_boost kunci_shop_proto kunci_dev_settings)
+    target_compile_options(${target} PRIVATE ${arg_FLAGS})
+    # The analyzer starts only from the functions in a unit's own file. In a namespace, `main` needs a `return`.
+    # What src.hpp includes is there to define functions.
+    add_tidy(lint ${name} "${source}" --extra-arg=-Wno-return-type
+        --checks=-clang-analyzer-*,-bugprone-suspicious-include,-misc-definitions-in-headers)
+endfunction()
+
+# take(<variable> <list> <pattern>): moves the files that match out of the list.
+macro(take variable list pattern)
+    set(${variable} ${${list}})
+    list(FILTER ${variable} INCLUDE REGEX "${pattern}")
+    list(FILTER ${list} EXCLUDE REGEX "${pattern}")
+endmacro()
+
+set(headers ${KUNCI_CORE_HEADERS} ${KUNCI_EVENT_LOOP_HEADERS} ${KUNCI_HIREDIS_HEADERS} ${KUNCI_HIREDIS_TLS_HEADERS})
+file(GLOB engine_files CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}" "${PROJECT_SOURCE_DIR}/cmake/*.cpp")
+file(GLOB_RECURSE programs CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}" "${PROJECT_SOURCE_DIR}/examples/*.cpp")
+set(examples ${programs})
+take(command_files examples "^examples/kunci/")
+# With both Asios in one unit, kunci's short names are ambiguous.
+take(boost_headers headers boost)
+take(boost_examples examples boost)
+set(system_headers ${headers})
+list(FILTER system_headers INCLUDE REGEX /detail/os/)
+
+add_merged(library FILES ${headers} ${engine_files})
+add_merged(portable_calls FILES ${system_headers} FLAGS -DKUNCI_OS_PORTABLE)
+add_merged(examples/boost FILES ${boost_headers} PROGRAMS ${boost_examples})
+add_merged(examples/examples PROGRAMS ${examples})
+add_merged(examples/command FILES ${command_files} FLAGS -DKUNCI_VERSION_STRING="0")
+
+foreach(program IN LISTS programs)
+    if(program MATCHES "^examples/(02|11|18)_")  # header-only, since the analyzer follows calls only into code that it sees
+        add_tidy(lint ${program} "${PROJECT_SOURCE_DIR}/${program}" --extra-arg=-UKUNCI_COMPILED)
+    else()
+        add_tidy(analyzer ${program} "${PROJECT_SOURCE_DIR}/${program}")
     endif()
-    # The analyzer follows calls only into code that it sees, so some programs are checked header-only.
-    set(mode "")
-    if(file MATCHES "examples/(02|11|18)_")
-        set(mode --extra-arg=-UKUNCI_COMPILED)
-    endif()
-    if(file MATCHES "examples/(18|31|38)_")
-        # The analyzer of clang 14 takes the promise of a coroutine for uninitialised.
-        list(APPEND mode --checks=-clang-analyzer-core.CallAndMessage)
-    elseif(file MATCHES "examples/(19|20|23|30)_")
-        list(APPEND mode --checks=-clang-analyzer-*)  # Asio is slow to analyse, and 18 and 31 show the same code
-    endif()
-    if(file MATCHES "^cmake/")
-        list(APPEND mode --checks=-misc-definitions-in-headers)  # those definitions are their purpose
-    elseif(file MATCHES "build/odr/second")
-        list(APPEND mode --extra-arg=-DKUNCI_OS_PORTABLE)  # the others show the calls for Linux
-    endif()
-    kunci_add_tidy("${PROJECT_SOURCE_DIR}/${file}" ${kind} ${mode})
 endforeach()
 
 # ---- the tests ----
 
-# These are compiled by scripts or by other builds. The target only gives clang-tidy their flags.
-file(GLOB built_elsewhere CONFIGURE_DEPENDS stress/campaign/released_worker.cpp build/compile_fail/*.cpp
-    build/compilers/*.cpp build/consumer/*.cpp build/consumer/*/*.cpp stress/fuzz/*.cpp build/weight/*.cpp build/systems/header_only.cpp
-    build/systems/stack_*.cpp lint/unincluded_headers.cpp lint/unnamed_guards.cpp)
+# What no target has is compiled by a script, or in another build. This target gives clang-tidy the flags.
+file(GLOB_RECURSE built_elsewhere CONFIGURE_DEPENDS RELATIVE "${CMAKE_CURRENT_SOURCE_DIR}" *.cpp)
+# The released programs are one unit already. The peers need a library that Debian does not have.
+list(FILTER built_elsewhere EXCLUDE REGEX "^(compat/released|benchmark/peers)/")
+get_directory_property(targets BUILDSYSTEM_TARGETS)
+foreach(target IN LISTS targets)
+    get_target_property(sources ${target} SOURCES)
+    string(REPLACE "${CMAKE_CURRENT_SOURCE_DIR}/" "" sources "${sources}")
+    list(REMOVE_ITEM built_elsewhere ${sources})
+endforeach()
 add_library(kunci_lint_only OBJECT EXCLUDE_FROM_ALL ${built_elsewhere})
 target_link_libraries(kunci_lint_only PRIVATE kunci::compiled kunci::hiredis kunci_asio kunci_dev_settings)
 set_source_files_properties(build/consumer/main.cpp PROPERTIES COMPILE_OPTIONS "-UKUNCI_TLS;-DCONSUMER_WITH_HIREDIS")
-set_source_files_properties(build/weight/uses.cpp PROPERTIES
-    COMPILE_OPTIONS "-UKUNCI_COMPILED;-include;${CMAKE_CURRENT_SOURCE_DIR}/build/weight/engine_stays_shut.hpp")
+# Only a compiler flag includes these two headers.
+set_source_files_properties(build/weight/uses.cpp PROPERTIES COMPILE_OPTIONS
+    "-UKUNCI_COMPILED;--include=build/weight/engine_stays_shut.hpp;--include=stress/mutants/mutant.hpp")
 
-# kunci_units_of(<target> <variable>): the files that the compiler is given for the target.
-function(kunci_units_of target variable)
-    get_target_property(sources ${target} SOURCES)
-    get_target_property(is_unity_build ${target} UNITY_BUILD)
-    get_target_property(batch_size ${target} UNITY_BUILD_BATCH_SIZE)  # 0: all in one
-    list(FILTER sources INCLUDE REGEX "\\.cpp$")
-    set(units "")
-    set(count 0)
-    set(batch 0)
-    foreach(source IN LISTS sources)
-        get_source_file_property(is_apart "${source}" SKIP_UNITY_BUILD_INCLUSION)
-        if(is_apart OR NOT is_unity_build)
-            list(APPEND units "${source}")
-            continue()
-        endif()
-        if(batch_size)
-            math(EXPR batch "${count} / ${batch_size}")
-        endif()
-        math(EXPR count "${count} + 1")
-        list(APPEND units "${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/${target}.dir/Unity/unity_${batch}_cxx.cxx")
-    endforeach()
-    set(${variable} ${units} PARENT_SCOPE)
-endfunction()
+# It takes the files of the compile commands that match a regular expression. What is left out has no code of its own,
+# or is given from outside. With KUNCI_COMPILED, no program instantiates the engine once more.
+string(REGEX REPLACE "[][^$.*+?()]" "\\\\\\0" folders "${CMAKE_CURRENT_SOURCE_DIR}|${CMAKE_CURRENT_BINARY_DIR}")
+set(left_out "alone/|CMakeFiles/kunci_(own_refresher|portable)_tests|compat/released/usage/")
+kunci_add_test(lint.clang_tidy.tests LABEL lint COMMAND "${KUNCI_RUN_CLANG_TIDY}" -clang-tidy-binary "${KUNCI_CLANG_TIDY}"
+    -p "${PROJECT_BINARY_DIR}" -quiet -extra-arg-before=-DKUNCI_COMPILED "^(${folders})/(?!${left_out})")
+set_tests_properties(lint.clang_tidy.tests PROPERTIES RUN_SERIAL ON)  # it uses all processors
 
-get_directory_property(targets BUILDSYSTEM_TARGETS)
-list(REMOVE_ITEM targets kunci_boost_redis kunci_own_refresher_tests kunci_portable_tests)  # no files of their own
-list(TRANSFORM tidied PREPEND "${PROJECT_SOURCE_DIR}/")
-foreach(target IN LISTS targets)
-    kunci_units_of(${target} units)
-    foreach(unit IN LISTS units)
-        cmake_path(ABSOLUTE_PATH unit)
-        if(NOT unit IN_LIST tidied)
-            list(APPEND tidied "${unit}")  # with g++, some units belong to several targets
-            kunci_add_tidy("${unit}" test "--config-file=${CMAKE_CURRENT_SOURCE_DIR}/lint/clang-tidy.yaml")
-        endif()
-    endforeach()
-endforeach()
-
-list(FILTER formatted EXCLUDE REGEX "/tests/benchmark/peers/")  # they need a library that Debian does not have
-kunci_add_test(lint.sees_every_file LABEL lint
-    COMMAND bash "${PROJECT_SOURCE_DIR}/tests/lint/check-tidy-coverage.sh" "${PROJECT_BINARY_DIR}" ${formatted})
+# Beside other builds, they get a processor only when that is idle.
+get_directory_property(linters TESTS)
+list(FILTER linters INCLUDE REGEX "^(lint|analyzer)\\.")
+set_tests_properties(${linters} PROPERTIES TIMEOUT 7200)

@@ -139,7 +139,7 @@ class Watch {
         if (fencing_token != 0) ::setenv("KUNCI_FENCING_TOKEN", std::to_string(fencing_token).c_str(), 1);
         const pid_t watchdog = ::getpid();
         // The child shares our memory until it execs, or until it has set `exec_failed_` and exited.
-        // NOLINTNEXTLINE(clang-analyzer-security.insecureAPI.vfork): posix_spawn has no PR_SET_PDEATHSIG
+        // NOLINTNEXTLINE(clang-analyzer-security.insecureAPI.vfork,bugprone-unsafe-functions): posix_spawn has no PR_SET_PDEATHSIG
         const pid_t command = ::vfork();
         // NOLINTNEXTLINE(clang-analyzer-unix.Vfork): it makes system calls only
         if (command == 0) become_command(watchdog, in_foreground);

@@ -43,13 +43,13 @@ class Scheduler {
     /// Makes `scheduler` control the calling thread for the lifetime of this object.
     class Scope {
       public:
-        explicit Scope(Scheduler& scheduler) : before_{installed} { installed = &scheduler; }
+        explicit Scope(Scheduler& scheduler) { installed = &scheduler; }
         Scope(const Scope&) = delete;
         Scope& operator=(const Scope&) = delete;
         ~Scope() { installed = before_; }
 
       private:
-        Scheduler* before_;
+        Scheduler* before_ = installed;
     };
 
   private:

@@ -167,7 +167,8 @@ TEST_P(Leftovers, none_of_a_cancelled_acquire_refuse_the_next_one_though_a_minor
     for (std::size_t i = 0; i < 5; ++i) {
         const std::string key = numbered(i);
         const std::size_t before = grants_of(servers_[0].server);
-        cancel_when(locks, key, {}, [&] { return grants_of(servers_[0].server) > before; });
+        static_cast<void>(
+            cancel_when(locks, key, {}, [&] { return grants_of(servers_[0].server) > before; }));
         std::optional<Guard> next = locks.try_lock(key, {.limit = 1});
         ASSERT_TRUE(next) << i;
         EXPECT_TRUE(next->release());

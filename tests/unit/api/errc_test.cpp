@@ -39,7 +39,7 @@ TEST(Errc, has_a_name_of_its_own_for_every_value) {
     for (const auto code : every_errc()) names.insert(to_string(code));
     EXPECT_EQ(names.size(), every_errc().size());
     static_assert(to_string(Errc::too_young) == "too_young");
-    EXPECT_EQ(to_string(Errc{}), "unknown");
+    EXPECT_EQ(to_string(Errc{}), "unknown");  // NOLINT(bugprone-invalid-enum-default-initialization)
 }
 
 TEST(Errc, compares_as_itself_and_as_its_group_and_as_nothing_else) {

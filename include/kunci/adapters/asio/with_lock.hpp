@@ -80,7 +80,7 @@ template <typename Net, typename Signature, typename Arguments, typename Work, t
     reject_work_destroyed_twice<Net, Arguments,
                                 Work>();  // a completion token may make the call awaitable, too
     ScopeInitiation<Net, Arguments, std::decay_t<Work>, Finish> initiation{
-        {client}, std::move(arguments), std::forward<Work>(work), finish, !sets_error_code<Token>};
+        {client}, std::move(arguments), std::forward<Work>(work), std::move(finish), !sets_error_code<Token>};
     if constexpr (throws<Token> || sets_error_code<Token>) {
         return Net::template initiate_awaitable<Signature>(std::move(initiation));
     } else {

@@ -114,6 +114,7 @@ class Tenure {
     }
 
     /// Like `Lease::send_heartbeat_if_older`. Returns false if memory has run out.
+    // NOLINTNEXTLINE(bugprone-exception-escape): the key was valid when the lock was taken
     bool send_heartbeat_if_older(NodeIndex node, TimePoint since, TimePoint now) noexcept try {
         if (!is_held() || now >= grant_.refresh_until) return false;
         if (!lease_ && (compact_.refresh_at <= now || is_refreshing_)) return false;
@@ -365,6 +366,7 @@ class Tenure {
     }
 
     /// Returns true if the lease was extended. Otherwise `lease_` awaits the outcome, unless memory has run out.
+    // NOLINTNEXTLINE(bugprone-exception-escape): the key was valid when the lock was taken
     [[nodiscard]] bool end_plain_refresh(std::uint64_t id, const Outcome& outcome, TimePoint now) noexcept {
         const PlainRefresh plain{grant_, certain_until(), compact_.refresh_at};
         if (is_held() && PlainRefresh::is_granted_by(outcome)) {

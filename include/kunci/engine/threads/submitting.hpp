@@ -218,6 +218,7 @@ class Submitting<C>::Calls::Tracker {
     void submit(Submitting& connection, const Command& command, Deadline deadline, std::uint64_t tag) {
         clock_ = connection.clock_;
         Jobs job{std::make_shared<Job>(command, deadline, tag)};
+        // NOLINTNEXTLINE(readability-redundant-smartptr-get): `Workers` is no smart pointer
         connection.worker_->get().enqueue(job.front(), inbox_, *clock_);
         in_flight_.splice(in_flight_.end(), job);
         next_end_ = (std::min)(next_end_, deadline);

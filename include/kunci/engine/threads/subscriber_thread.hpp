@@ -54,6 +54,7 @@ class SubscriberThread final : public tasks::Subscriber {
 
     // ---- the thread; each function is called with the mutex held, and drops it while it blocks ----------
 
+    // NOLINTNEXTLINE(bugprone-exception-escape): the system has given random bytes before, for a token
     void run() noexcept {
         Lock lock{mutex_};
         while (!stop_.stop_requested()) {
