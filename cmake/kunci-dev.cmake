@@ -40,8 +40,8 @@ add_library(kunci_dev_settings INTERFACE)
 target_compile_options(kunci_dev_settings INTERFACE -UNDEBUG)  # a test's assert() is there to be evaluated
 # Failures name files from the project's root. That also lets ccache share the objects of unity builds between clones.
 target_compile_options(kunci_dev_settings INTERFACE "-fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=")
-# g++ then collects no garbage below 1 GB, which saves a tenth of its time.
-target_compile_options(kunci_dev_settings INTERFACE $<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=1048576>)
+# g++ then collects no garbage below 4 GB, which saves a fifth of its time. It needs most of that memory anyway.
+target_compile_options(kunci_dev_settings INTERFACE $<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=4194304>)
 if(KUNCI_SANITIZE STREQUAL "address")
     set(kunci_sanitizers -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer)
 elseif(KUNCI_SANITIZE STREQUAL "thread")
@@ -90,9 +90,10 @@ if(KUNCI_SANITIZE AND NOT CMAKE_CROSSCOMPILING)
     endif()
 endif()
 
-# kunci_optimise(<target>): for code that runs for longer than it compiles. A test runs once, so the others are left unoptimised.
+# kunci_optimise(<target>): for code that runs for longer than it compiles. A test runs once, so the others are left
+# unoptimised. -O1 compiles in half the time of -O2, and runs the simulation as fast.
 function(kunci_optimise target)
-    target_compile_options(${target} PRIVATE $<$<CONFIG:>:$<IF:$<BOOL:${KUNCI_SANITIZE}>,-O1,-O2>>)
+    target_compile_options(${target} PRIVATE $<$<CONFIG:>:-O1>)
 endfunction()
 
 # What users of g++ may ask for beyond the usual warnings. It takes the optimiser.
@@ -101,16 +102,18 @@ set(KUNCI_FURTHER_WARNINGS "$<$<CXX_COMPILER_ID:GNU>:-Wlogical-op;-Wnull-derefer
 # Without the tests the engine has the user's flags alone, since it goes into the command that is installed.
 if(KUNCI_BUILD_TESTS)
     target_link_libraries(kunci_compiled PRIVATE kunci_dev_settings)
-    kunci_optimise(kunci_compiled)
     if(NOT KUNCI_SANITIZE)
-        target_compile_options(kunci_compiled PRIVATE "${KUNCI_FURTHER_WARNINGS}")
+        target_compile_options(kunci_compiled PRIVATE $<$<CONFIG:>:-O2> "${KUNCI_FURTHER_WARNINGS}")
     endif()
 
     # The tests have an engine of their own, so that no assertion gets into the command or into a benchmark.
     kunci_add_engine(kunci_compiled_with_assertions)
     target_compile_definitions(kunci_compiled_with_assertions PRIVATE KUNCI_ASSERTIONS)
     target_link_libraries(kunci_compiled_with_assertions PRIVATE kunci_dev_settings)
-    kunci_optimise(kunci_compiled_with_assertions)
+    # With AddressSanitizer, the optimiser takes longer than the brief tests would gain.
+    if(NOT (KUNCI_SANITIZE STREQUAL "address" AND KUNCI_BRIEF_TESTS))
+        kunci_optimise(kunci_compiled_with_assertions)
+    endif()
 endif()
 
 # kunci_add_program(<target> <standard> [HEADER_ONLY] <source>...): a program that has kunci as a user has it, so without
@@ -172,14 +175,32 @@ endfunction()
 # both cores taken by others, a compiler that is done after 2 s alone has needed more than 60.
 set(KUNCI_HANG_LIMIT 600)
 
-# kunci_add_test(<name> LABEL <label> [REDIS] COMMAND <command>...): a test that is not found by a test framework.
-# REDIS: gives it a server of its own, whose URL is added as the last argument.
+# kunci_suite_needs(<suite> <target>...). A suite is a label of ctest, and kunci_<suite>_tests builds what its tests need.
+function(kunci_suite_needs suite)
+    if(NOT TARGET kunci_${suite}_tests)
+        add_custom_target(kunci_${suite}_tests)
+    endif()
+    list(REMOVE_ITEM ARGN kunci_${suite}_tests)
+    if(ARGN)
+        add_dependencies(kunci_${suite}_tests ${ARGN})
+    endif()
+endfunction()
+
+# kunci_add_test(<name> LABEL <label> [REDIS] COMMAND <command>...): a test that is not found by a test framework. Its
+# suite needs the targets that the command names. REDIS: gives it a server of its own, whose URL is the last argument.
 function(kunci_add_test name)
     cmake_parse_arguments(PARSE_ARGV 1 arg "REDIS" "LABEL" "COMMAND")
     kunci_check_arguments(LABEL COMMAND)
     if(arg_REDIS)
         set(with_redis bash "${PROJECT_SOURCE_DIR}/tests/support/scripts/with-redis.sh")
     endif()
+    string(REGEX MATCHALL "TARGET_FILE:[^>]+" needed "${arg_COMMAND}")
+    list(TRANSFORM needed REPLACE "^TARGET_FILE:" "")
+    list(GET arg_COMMAND 0 program)
+    if(TARGET ${program})
+        list(APPEND needed ${program})
+    endif()
+    kunci_suite_needs(${arg_LABEL} ${needed})
     add_test(NAME ${name} COMMAND ${with_redis} ${arg_COMMAND})
     # Whatever server that names, it is not there for tests.
     set_tests_properties(${name} PROPERTIES LABELS ${arg_LABEL} TIMEOUT ${KUNCI_HANG_LIMIT}

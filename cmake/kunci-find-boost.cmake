@@ -25,6 +25,3 @@ file(CONFIGURE OUTPUT "${PROJECT_BINARY_DIR}/boost_redis.cpp" CONTENT "#include 
 add_library(kunci_boost_redis STATIC EXCLUDE_FROM_ALL "${PROJECT_BINARY_DIR}/boost_redis.cpp")
 target_link_libraries(kunci_boost_redis PUBLIC kunci_boost PRIVATE kunci_dev_settings)
 set_target_properties(kunci_boost_redis PROPERTIES CXX_STANDARD 20 CXX_EXTENSIONS OFF)
-
-# Everything that `tests/run --boost` builds.
-add_custom_target(kunci_with_boost)

@@ -1,4 +1,5 @@
-# .ci/run for each change, and the full check each night. The scripts install what they need.
+# What .ci/run checks for each change, and the full check each night, as parallel jobs.
+# The scripts install what they need.
 name: CI
 
 on:
@@ -21,9 +22,13 @@ jobs:
       matrix:
         command: >-
           ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request')
-              && '[".ci/run"]' || '["tests/run --all", "tests/run --elsewhere"]') }}
+              && '["examples/run", "tests/run --ci --gcc", "tests/run --ci --asan", "tests/run --ci --tsan",
+                   "tests/run --ci --lint"]'
+              || '["tests/run --gcc", "tests/run --asan", "tests/run --tsan", "tests/run --clang", "tests/run --lint",
+                   "tests/compat/matrix/run", "tests/build/compilers/run", "tests/build/oldest/run",
+                   "tests/build/systems/run"]') }}
     container:
-      # The format and the lints are those of Debian 12's clang 14.
+      # The format is that of Debian 12's clang-format 14, and the lints are those of its clang-tidy 22.
       image: debian:12
       # The network's scenarios make namespaces, and the tests of the command need somebody to reap orphans.
       options: --init --privileged
@@ -41,7 +46,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3 # for actionlint, Boost, and other servers and compilers
         with:
           init-shell: none
-      - uses: actions/cache@v5 # compiled objects, and the passes of clang-tidy
+      - uses: actions/cache@v5 # compiled objects
         with:
           path: /var/cache/kunci
           key: ${{ matrix.command }}-${{ github.run_id }}
@@ -51,4 +56,4 @@ jobs:
         if: failure()
         with:
           name: tests-log-${{ strategy.job-index }}
-          path: build/tests.log
+          path: build/*.log

@@ -1,5 +1,4 @@
 # The benchmarks. As tests they only have to run: what they measure, tests/benchmark/run prints.
-add_custom_target(kunci_benchmarks)
 set(benchmarks async breaking callbacks cluster cost distance failover handoff held hot idle kinds listing
     lone quorum release threads waiting)
 if(TARGET kunci_command)
@@ -7,7 +6,6 @@ if(TARGET kunci_command)
 endif()
 foreach(name IN LISTS benchmarks)
     kunci_add_program(kunci_benchmark_${name} 20 benchmark/${name}.cpp)
-    add_dependencies(kunci_benchmarks kunci_benchmark_${name})
     kunci_add_test(benchmark.${name} LABEL benchmark COMMAND kunci_benchmark_${name} --quick)
 endforeach()
 

@@ -5,6 +5,7 @@ kunci_add_gtest(build/static)
 
 # Every header for users compiles alone, with no more than its target gives.
 add_custom_target(kunci_headers_alone)
+kunci_suite_needs(static kunci_headers_alone)
 function(kunci_compile_alone library)
     set(headers ${ARGN})
     list(FILTER headers EXCLUDE REGEX "/(detail/|impl/|engine/|scripts/|simulation/|src\\.hpp)")
@@ -12,7 +13,7 @@ function(kunci_compile_alone library)
     add_library(${library}_each_header OBJECT EXCLUDE_FROM_ALL)
     target_link_libraries(${library}_each_header PRIVATE ${library})
     foreach(header IN LISTS headers)
-        set(source "${CMAKE_CURRENT_BINARY_DIR}/alone/${header}.cxx")  # no .cpp, which clang-tidy would be given
+        set(source "${CMAKE_CURRENT_BINARY_DIR}/alone/${header}.cxx")
         file(CONFIGURE OUTPUT "${source}" CONTENT "#include <@header@>\n" @ONLY)
         target_sources(${library}_each_header PRIVATE "${source}")
     endforeach()
@@ -33,7 +34,7 @@ foreach(header IN LISTS KUNCI_CORE_HEADERS KUNCI_HIREDIS_HEADERS)
     file(STRINGS "${PROJECT_SOURCE_DIR}/${header}" includes REGEX "^#include <")
     list(APPEND outside ${includes})
 endforeach()
-list(FILTER outside EXCLUDE REGEX "<(kunci|hiredis)/")
+list(FILTER outside EXCLUDE REGEX "<(kunci|hiredis|sanitizer)/")
 list(REMOVE_DUPLICATES outside)
 list(SORT outside)
 if(TARGET kunci::hiredis)
@@ -76,7 +77,7 @@ kunci_add_program(kunci_nesting_host 20 build/odr/nesting_host.cpp)
 target_link_libraries(kunci_nesting_host PRIVATE kunci_nesting_library)
 kunci_add_test(static.a_shared_library_nests_a_recursive_mutex LABEL static COMMAND kunci_nesting_host)
 
-kunci_add_test(static.weight LABEL sources
+kunci_add_test(static.weight LABEL static
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/build/weight_test.sh" "${CMAKE_CXX_COMPILER}" "${PROJECT_SOURCE_DIR}/include")
 
 file(GLOB compile_fail_tests CONFIGURE_DEPENDS RELATIVE "${CMAKE_CURRENT_SOURCE_DIR}/build/compile_fail" build/compile_fail/*.cpp)
@@ -84,33 +85,26 @@ list(REMOVE_ITEM compile_fail_tests usual_mistakes.cpp)  # it has a script of it
 foreach(file IN LISTS compile_fail_tests)
     cmake_path(GET file STEM name)
     set(compile "${CMAKE_CXX_COMPILER};-std=c++20;-I${PROJECT_SOURCE_DIR}/include;-Wall;-Wextra;-Werror=unused-result")
-    kunci_add_test(static.compile_fail.${name} LABEL static COMMAND "${CMAKE_COMMAND}"
+    kunci_add_test(compile_fail.${name} LABEL compile_fail COMMAND "${CMAKE_COMMAND}"
         "-DCOMPILE=${compile}" -DSOURCE=${CMAKE_CURRENT_SOURCE_DIR}/build/compile_fail/${file}
         -P "${PROJECT_SOURCE_DIR}/tests/build/compile_fail/check.cmake")
-    set_property(TEST static.compile_fail.${name} APPEND PROPERTY LABELS compile_fail)
 endforeach()
-kunci_add_test(static.compile_fail.one_error LABEL static
+kunci_add_test(compile_fail.one_error LABEL compile_fail
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/build/compile_fail/one_error_test.sh" "${CMAKE_CXX_COMPILER}"
         "${PROJECT_SOURCE_DIR}/include")
-set_property(TEST static.compile_fail.one_error APPEND PROPERTY LABELS compile_fail)
 
-# What compilers get wrong about coroutines. `tests/run --compilers` tries more of them.
+# What compilers get wrong about coroutines. compilers/run tries more of them.
 set(compilers "${CMAKE_CURRENT_SOURCE_DIR}/build/compilers")
 set(compile "${CMAKE_CXX_COMPILER}" -std=c++20 -DKUNCI_COMPILED "-I${PROJECT_SOURCE_DIR}/include")
 if(NOT KUNCI_ASIO_INCLUDE_DIR IN_LIST CMAKE_CXX_IMPLICIT_INCLUDE_DIRECTORIES)
     list(APPEND compile -isystem "${KUNCI_ASIO_INCLUDE_DIR}")
 endif()
-function(kunci_add_compile_check name)
-    cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "COMMAND")
-    kunci_add_test(static.compilers.${name} LABEL static COMMAND ${arg_COMMAND})
-    set_property(TEST static.compilers.${name} APPEND PROPERTY LABELS compile_fail)
-endfunction()
-kunci_add_compile_check(usual_mistakes
+kunci_add_test(compile_fail.usual_mistakes LABEL compile_fail
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/build/compile_fail/usual_mistakes_test.sh" "${PROJECT_SOURCE_DIR}/include" ${compile})
-kunci_add_compile_check(old_boost_is_refused
+kunci_add_test(compile_fail.old_boost_is_refused LABEL compile_fail
     COMMAND bash "${compilers}/old_boost_test.sh" "${CMAKE_CXX_COMPILER}" "${PROJECT_SOURCE_DIR}/include")
 # With this option, g++ refuses some constant expressions.
-kunci_add_compile_check(ubsan_is_accepted COMMAND ${compile} -fsanitize=undefined -fsyntax-only
+kunci_add_test(compile_fail.ubsan_is_accepted LABEL compile_fail COMMAND ${compile} -fsanitize=undefined -fsyntax-only
     -include kunci/testing.hpp -include kunci/engine/protocol/acquire/wait/line.hpp -x c++ /dev/null)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     if(TARGET kunci::hiredis)
@@ -127,52 +121,15 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
             -P "${PROJECT_SOURCE_DIR}/tests/build/compile_fail/check.cmake")
     endif()
 else()
-    kunci_add_compile_check(owning_lambda_is_accepted COMMAND ${compile} -fsyntax-only -DREJECT
+    kunci_add_test(compile_fail.owning_lambda_is_accepted LABEL compile_fail COMMAND ${compile} -fsyntax-only -DREJECT
         -DASIO_HAS_CO_AWAIT=1 -DASIO_HAS_STD_COROUTINE=1 "${compilers}/owning_lambda.cpp")
-    kunci_add_compile_check(tokens_need_no_coroutines COMMAND ${compile} -fsyntax-only
+    kunci_add_test(compile_fail.tokens_need_no_coroutines LABEL compile_fail COMMAND ${compile} -fsyntax-only
         "${compilers}/without_coroutines.cpp")
 endif()
 
-# Each check is first tested itself.
-set(layering "${PROJECT_SOURCE_DIR}/tests/lint/check-layering.sh")
-set(pages "${PROJECT_SOURCE_DIR}/tests/lint/check-pages.sh")
-kunci_add_test(static.layering_check_works LABEL sources
-    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/lint/layering_test.sh" "${layering}")
-kunci_add_test(static.layering LABEL sources COMMAND bash "${layering}" "${PROJECT_SOURCE_DIR}/include")
-set(command_includes "${PROJECT_SOURCE_DIR}/tests/lint/check-command-includes.sh")
-kunci_add_test(static.command_includes_check_works LABEL sources
-    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/lint/command_includes_test.sh" "${command_includes}")
-kunci_add_test(static.command_includes LABEL sources
-    COMMAND bash "${command_includes}" "${PROJECT_SOURCE_DIR}/examples/kunci")
-kunci_add_test(static.pages_check_works LABEL sources
-    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/lint/pages_test.sh" "${pages}")
-kunci_add_test(static.pages LABEL sources COMMAND bash "${pages}" "${PROJECT_SOURCE_DIR}")
 kunci_add_test(static.reference_builds LABEL static
     COMMAND "${CMAKE_COMMAND}" --build "${PROJECT_BINARY_DIR}" --target kunci_reference)
 # Two builds must not run in one folder at once.
 set_tests_properties(static.headers_compile_alone static.reference_builds PROPERTIES RESOURCE_LOCK build_folder)
-kunci_add_test(static.every_report_is_answered LABEL sources
-    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/lint/reports_test.sh" "${CMAKE_CURRENT_SOURCE_DIR}")
-foreach(name output run)
-    kunci_add_test(static.parts.${name} LABEL sources COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/support/parts/${name}_test.sh")
-endforeach()
-kunci_add_test_program(kunci_stalling_tests HEADER_ONLY support/self_test/stalling_tests.cpp)
-target_link_libraries(kunci_stalling_tests PRIVATE kunci_gtest_main)
-kunci_add_test(static.parts.repeat LABEL sources
-    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/support/self_test/repeat_after_stall_test.sh" $<TARGET_FILE:kunci_stalling_tests>)
-kunci_add_test(static.only_our_checks_have_werror LABEL sources
+kunci_add_test(sources.only_our_checks_have_werror LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/build/werror_test.sh" "${PROJECT_SOURCE_DIR}")
-kunci_add_test(static.shellcheck LABEL sources
-    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/lint/shellcheck_test.sh" "${PROJECT_SOURCE_DIR}")
-add_executable(kunci_print_scripts lint/print_scripts.cpp)
-target_link_libraries(kunci_print_scripts PRIVATE kunci::kunci kunci_dev_settings)
-kunci_add_test(static.luacheck LABEL sources
-    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/lint/luacheck_test.sh" $<TARGET_FILE:kunci_print_scripts>
-        "${PROJECT_SOURCE_DIR}/examples/kunci")
-kunci_add_test(static.python LABEL sources
-    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/lint/python_test.sh" "${PROJECT_SOURCE_DIR}")
-if(TARGET kunci_command)
-    kunci_add_test(static.command_docs LABEL sources
-        COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/lint/command_docs_test.sh" $<TARGET_FILE:kunci_command>
-            "${PROJECT_SOURCE_DIR}/examples/kunci")
-endif()

@@ -33,5 +33,5 @@ by_hand() { cmake --fresh -B build/by-hand "$@" && cmake --build build/by-hand; 
 expect_werror none examples/run
 expect_werror none by_hand
 expect_werror none by_hand -DCMAKE_BUILD_TYPE=Release -DKUNCI_BUILD_TESTS=OFF
-expect_werror all tests/run --examples
+expect_werror all tests/run unit
 expect_werror none tests/run # in the same build folder

@@ -37,7 +37,7 @@ TEST(Cron, hears_signals_while_it_waits_for_the_server) {
     EXPECT_EQ(program.exit_code(10s), 128 + SIGTERM);
 }
 
-/// Up to 20, or what the environment says: `tests/run --long` asks for 200.
+/// Up to 20, or what the environment says.
 int firings() {
     return static_cast<int>(
         kunci::test::number_from("KUNCI_TEST_FIRINGS", kunci::test::share_of_rounds(20U)));

@@ -1,27 +1,47 @@
-# The unit tests: a program for each folder, such as kunci_unit_protocol_node_tests for protocol/node/. So a change to
-# one class is tested without building the rest. The target kunci_unit_tests builds them all.
+# The unit tests. The suite has three programs, because most of the time to compile goes into what the folders share.
+# To work on one class, each folder is also a program by itself, such as kunci_unit_protocol_node_tests for
+# protocol/node/. ctest does not know those.
 
 # Only these make clients. The others do not wait for the engine, which takes longest to compile.
 set(folders_with_engine api loop tasks testing)
-# Only these are worth a run under ThreadSanitizer. The others are built there only by their own names.
-set(folders_with_threads api detail support tasks testing threads)
 
-file(GLOB_RECURSE folders CONFIGURE_DEPENDS RELATIVE "${CMAKE_CURRENT_LIST_DIR}" "${CMAKE_CURRENT_LIST_DIR}/*_test.cpp")
-list(FILTER folders INCLUDE REGEX /)
-list(TRANSFORM folders REPLACE "/[^/]*$" "")
+file(GLOB_RECURSE sources CONFIGURE_DEPENDS RELATIVE "${CMAKE_CURRENT_SOURCE_DIR}" unit/*_test.cpp)
+
+# add_unit_program(<name> <pattern of its folders> [HEADER_ONLY]): takes its files out of `sources`.
+function(add_unit_program name pattern)
+    set(taken ${sources})
+    list(FILTER taken INCLUDE REGEX "^unit/(${pattern})/")
+    list(REMOVE_ITEM sources ${taken})
+    set(sources ${sources} PARENT_SCOPE)
+    # Only the clients have threads.
+    if(KUNCI_SANITIZE STREQUAL "thread" AND NOT name STREQUAL "client")
+        return()
+    endif()
+    set(target kunci_${name}_unit_tests)
+    kunci_add_test_program(${target} ${taken} ${ARGN})
+    set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0)
+    kunci_use_gtest(${target})
+    kunci_discover(${target} unit unit)
+endfunction()
+
+list(TRANSFORM sources REPLACE "/[^/]*$" "" OUTPUT_VARIABLE folders)
 list(REMOVE_DUPLICATES folders)
 
-add_custom_target(kunci_unit_tests)
+add_unit_program(protocol "protocol|scripts" HEADER_ONLY)
+add_unit_program(redis "adapters|connection|redis" HEADER_ONLY)
+add_unit_program(client ".+")
+
+if(KUNCI_LINT)  # clang-tidy would see each file twice
+    return()
+endif()
 foreach(folder IN LISTS folders)
-    if(folder IN_LIST folders_with_engine)
-        kunci_add_gtest(unit/${folder})
+    string(REPLACE / _ target kunci_${folder}_tests)
+    cmake_path(GET folder FILENAME name)
+    if(name IN_LIST folders_with_engine)
+        kunci_add_suite_program(${target} ${folder})
     else()
-        kunci_add_gtest(unit/${folder} HEADER_ONLY)
+        kunci_add_suite_program(${target} ${folder} HEADER_ONLY)
     endif()
-    string(REPLACE / _ target kunci_unit_${folder}_tests)
-    if(KUNCI_SANITIZE STREQUAL "thread" AND NOT folder IN_LIST folders_with_threads)
-        set_target_properties(${target} PROPERTIES EXCLUDE_FROM_ALL ON)
-    else()
-        add_dependencies(kunci_unit_tests ${target})
-    endif()
+    kunci_use_gtest(${target})
+    set_target_properties(${target} PROPERTIES EXCLUDE_FROM_ALL ON)
 endforeach()

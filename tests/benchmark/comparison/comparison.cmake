@@ -1,9 +1,7 @@
 # Ordinary workloads on the tree and on the last release. README.md has the method.
 
-set(last_release 4c91b89)
 set(KUNCI_COMPARE_WITH "" CACHE STRING "Further commits, for each of which there is a target kunci_workloads_COMMIT")
 
-include(${PROJECT_SOURCE_DIR}/tests/support/cmake/releases.cmake)
 add_library(kunci_frozen_clock_shim MODULE benchmark/comparison/program/frozen_clock_shim.cpp)
 target_link_libraries(kunci_frozen_clock_shim PRIVATE kunci_dev_settings)
 target_compile_features(kunci_frozen_clock_shim PRIVATE cxx_std_20)
@@ -21,21 +19,16 @@ if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "GNU" OR CMAKE_CROSSCOMPILING)
     return()
 endif()
 
-# add_workloads_of_releases(<group> <commit>...): the target <group> builds kunci_workloads, and each kunci_workloads_<commit>.
-function(add_workloads_of_releases group)
-    add_custom_target(${group})
-    add_dependencies(${group} kunci_workloads)
+# add_workloads_of_releases(<suite> <commit>...): the programs kunci_workloads_<commit>, which that suite needs.
+function(add_workloads_of_releases suite)
     foreach(commit IN LISTS ARGN)
         set(target kunci_workloads_${commit})
         if(NOT TARGET ${target})
-            # The engine has a source of its own, so that a change of a workload does not compile it again.
-            kunci_add_program_of_release(${target} ${commit}
-                benchmark/comparison/program/main.cpp "${PROJECT_SOURCE_DIR}/cmake/kunci.cpp")
+            kunci_add_program_of_release(${target} ${commit} benchmark/comparison/program/main.cpp)
         endif()
         if(TARGET ${target})
-            target_compile_definitions(${target} PRIVATE KUNCI_COMPILED KUNCI_NO_HIREDIS)
             set_up_workloads(${target})
-            add_dependencies(${group} ${target})
+            kunci_suite_needs(${suite} ${target})
         endif()
     endforeach()
 endfunction()
@@ -48,15 +41,19 @@ endfunction()
 
 set(workloads $<TARGET_FILE:kunci_workloads>)
 
-add_workloads_of_releases(kunci_comparison ${last_release} ${KUNCI_COMPARE_WITH})
-add_python_test(comparison with_the_last_release compare.py ${workloads}_${last_release} ${workloads}
+add_workloads_of_releases(comparison ${KUNCI_LAST_RELEASE} ${KUNCI_COMPARE_WITH})
+add_python_test(comparison with_the_last_release compare.py ${workloads}_${KUNCI_LAST_RELEASE} ${workloads}
     --accepted "${CMAKE_CURRENT_LIST_DIR}/accepted.ini" $<$<BOOL:${KUNCI_BRIEF_TESTS}>:--brief>)
 add_python_test(comparison judges_rightly compare_test.py)
-add_python_test(comparison workloads_do_what_they_say workloads_test.py ${workloads}_${last_release})
+add_python_test(comparison workloads_do_what_they_say workloads_test.py ${workloads}_${KUNCI_LAST_RELEASE})
 
-add_workloads_of_releases(kunci_calibration 9e9e210 c4a466b 4c91b89)
+add_workloads_of_releases(calibration 9e9e210 c4a466b 4c91b89)
 add_python_test(calibration finds_known_costs known_costs_test.py ${workloads})
 foreach(offset 1000 2000)
     add_python_test(calibration other_seeds_raise_no_alarm_${offset} compare.py ${workloads} ${workloads}
         --simulation-offset ${offset})
 endforeach()
+
+# Each of these uses all cores.
+set_tests_properties(comparison.with_the_last_release calibration.finds_known_costs
+    calibration.other_seeds_raise_no_alarm_1000 calibration.other_seeds_raise_no_alarm_2000 PROPERTIES RUN_SERIAL ON)

@@ -7,6 +7,13 @@ set(prefix "${made}/moved")
 set(consumer_environment "CXX=${CMAKE_CXX_COMPILER}" "CMAKE_CXX_COMPILER_LAUNCHER=${CMAKE_CXX_COMPILER_LAUNCHER}"
     "CMAKE_GENERATOR=${CMAKE_GENERATOR}")
 
+# An installation takes these if they are built.
+foreach(target kunci_command kunci_prebuilt)
+    if(TARGET ${target})
+        kunci_suite_needs(consumer ${target})
+    endif()
+endforeach()
+
 add_test(NAME consumer.clean COMMAND "${CMAKE_COMMAND}" -E rm -rf "${made}")
 add_test(NAME consumer.install COMMAND "${CMAKE_COMMAND}" --install "${PROJECT_BINARY_DIR}" --prefix "${made}/prefix")
 add_test(NAME consumer.move_prefix COMMAND "${CMAKE_COMMAND}" -E rename "${made}/prefix" "${prefix}")

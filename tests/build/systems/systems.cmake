@@ -1,4 +1,4 @@
-# The calls that macOS uses, run on Linux. `tests/run --systems` runs the other tests with them too.
+# The calls that macOS uses, run on Linux. `run portable` in this folder runs the other tests with them too.
 kunci_add_test_program(kunci_portable_tests HEADER_ONLY
     unit/detail/os_test.cpp unit/detail/process_mark_test.cpp unit/testing/fiber_test.cpp)
 set_target_properties(kunci_portable_tests PROPERTIES UNITY_BUILD ON)

@@ -104,14 +104,12 @@ target_link_libraries(kunci_released PRIVATE kunci_asio)
 foreach(file IN LISTS released_header_only)
     cmake_path(GET file STEM name)
     kunci_add_program(kunci_released_${name} 20 HEADER_ONLY compat/released/${file})
-    add_dependencies(kunci_released kunci_released_${name})
     kunci_add_test(released.${name} LABEL released COMMAND $<TARGET_FILE:kunci_released_${name}>)
 endforeach()
 
 set(released_scripts 4c91b89_command.sh 9e9e210_command.sh ab1d898_command.sh c4a466b_command.sh c5b4313_command.sh)
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*_command.sh" ${released_scripts})
 if(TARGET kunci_command)
-    add_dependencies(kunci_released kunci_command)
     foreach(file IN LISTS released_scripts)
         cmake_path(GET file STEM name)
         kunci_add_test(released.${name} LABEL released REDIS
@@ -119,10 +117,7 @@ if(TARGET kunci_command)
     endforeach()
 endif()
 
-# The campaigns with a release have the label `released`, too. So have the tests of compat/beside_release/.
-if(TARGET kunci_released_workers)
-    add_dependencies(kunci_released kunci_released_workers)
-endif()
+# The campaigns with the last release belong to this suite, too.
 if(TARGET kunci::hiredis AND NOT CMAKE_CROSSCOMPILING)
     include("${CMAKE_CURRENT_LIST_DIR}/../beside_release/beside_release.cmake")
 endif()

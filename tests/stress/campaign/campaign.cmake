@@ -2,6 +2,7 @@
 kunci_add_test_program(kunci_campaign stress/campaign/campaign.cpp)
 kunci_needs(kunci_campaign KUNCI_WALL_CLOCK_SHIM kunci_wall_clock_shim)
 kunci_repeat_after_stall(kunci_campaign)
+kunci_suite_needs(campaign kunci_campaign)
 
 # Under a sanitizer what counts is that everything runs once; each class by itself is for the rules of a lock.
 if(KUNCI_SANITIZE)
@@ -49,7 +50,6 @@ if(NOT KUNCI_SANITIZE)
     set_tests_properties(campaign.failover campaign.cluster campaign.neighbours-with-sentinels
         campaign.neighbours-in-clusters PROPERTIES RUN_SERIAL ON)
 endif()
-# Shorter, since `tests/run --long` takes its time for all of them.
 foreach(class IN LISTS quorum_classes)
     set(seconds 5)
     if(class STREQUAL "waiters" AND NOT KUNCI_BRIEF_TESTS)  # it has only one lock

@@ -1,13 +1,10 @@
 # The targets for libFuzzer. They need clang++ and KUNCI_SANITIZE=address.
 
-add_custom_target(kunci_fuzzers)
-
 # kunci_add_fuzzer(<name> <runs>): the program kunci_fuzz_<name>, and its repeatable test.
 function(kunci_add_fuzzer name runs)
     set(target kunci_fuzz_${name})
     kunci_add_test_program(${target} HEADER_ONLY stress/fuzz/${name}.cpp)  # so that the library is instrumented
     kunci_optimise(${target})
-    add_dependencies(kunci_fuzzers ${target})
     # The depth of the stack depends on where the stack begins, so a run would not be repeatable.
     target_compile_options(${target} PRIVATE -fsanitize=fuzzer -fno-sanitize-coverage=stack-depth)
     target_link_options(${target} PRIVATE -fsanitize=fuzzer)

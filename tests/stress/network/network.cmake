@@ -15,6 +15,6 @@ if(TARGET kunci_command AND KUNCI_HAS_TLS AND CMAKE_SYSTEM_NAME STREQUAL "Linux"
                 --logs "${CMAKE_CURRENT_BINARY_DIR}/network")
         set_tests_properties(network.${name} PROPERTIES COST ${seconds})
     endforeach()
-    kunci_add_test(network.rules_work LABEL network_core
+    kunci_add_test(network.rules_work LABEL network
         COMMAND /usr/bin/python3 -B "${CMAKE_CURRENT_LIST_DIR}/rules_test.py")
 endif()

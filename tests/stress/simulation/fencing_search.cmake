@@ -3,7 +3,7 @@ kunci_add_test_program(kunci_fencing_search stress/simulation/fencing_search.cpp
 kunci_optimise(kunci_fencing_search)
 
 function(add_fencing_search name)
-    kunci_add_test(simulation.fencing_search.${name} LABEL fencing_search COMMAND kunci_fencing_search ${ARGN})
+    kunci_add_test(fencing_search.${name} LABEL fencing_search COMMAND kunci_fencing_search ${ARGN})
 endfunction()
 
 # Under a sanitizer every line runs, and the ten million states of two clients with two tries each would take minutes.

@@ -8,7 +8,7 @@ function(add_simulation name schedules)
     elseif(KUNCI_BRIEF_TESTS)
         math(EXPR schedules "(${schedules} + 4) / 5")
     endif()
-    kunci_add_test(simulation.${name} LABEL search
+    kunci_add_test(simulation.${name} LABEL simulation
         COMMAND kunci_simulate --schedules ${schedules} ${ARGN})
 endfunction()
 add_simulation(one_server 6000 --servers 1)
@@ -78,7 +78,7 @@ foreach(part 1 2 3 4)
 endforeach()
 
 # Seed 1261: the last command of a Redlock's release began a gap while the next caller had the lock.
-kunci_add_test(simulation.gap_after_a_late_release LABEL search COMMAND kunci_simulate --scenarios --seed 1261 --schedules 1)
+kunci_add_test(simulation.gap_after_a_late_release LABEL simulation COMMAND kunci_simulate --scenarios --seed 1261 --schedules 1)
 
 foreach(servers 1 3)
     foreach(workload IN ITEMS "ledger;100" "lone-caller;2000" "sharers;60" "turns;500"

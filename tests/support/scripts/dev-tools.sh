@@ -1,4 +1,4 @@
-# Shell functions that the scripts in tests/, examples/ and cmake/ share. To be sourced by bash.
+# Shell functions that the scripts in tests/ and examples/ share. To be sourced by bash.
 # shellcheck shell=bash
 
 say() { printf '\n== %s\n' "$*"; }
@@ -58,15 +58,27 @@ missing_check_tools() { # of the checks of scripts, documents and packages
     has_command luacheck || echo lua-check
     has_command mandoc || echo mandoc
     has_command git || echo git
+    has_command ld.lld || echo lld # GNU ld and gold come with the compiler
+    /usr/bin/python3 -c 'import flake8' 2>/dev/null || echo flake8
+    /usr/bin/python3 -c 'import mypy' 2>/dev/null || echo mypy
+    [ -d /usr/lib/python3/dist-packages/redis-stubs ] || echo python3-typeshed # the types of redis-py
+}
+missing_network_needs() {
+    local PATH=$PATH:/usr/sbin:/sbin
+    missing_redis_py
+    has_command nft || echo nftables
+    has_command ip || echo iproute2
+    has_command openssl || echo openssl
 }
 missing_measuring_tools() { # of the benchmarks, which also run without
     has_command valgrind || echo valgrind
     has_command gnuplot || echo gnuplot-nox
 }
+missing_redis_py() { /usr/bin/python3 -c 'import redis' 2>/dev/null || echo python3-redis; }
+missing_npm() { has_command npm || echo npm; }
 missing_clang() { has_command clang++ || echo clang; }
-missing_linkers() { has_command ld.lld || echo lld; } # GNU ld and gold come with the compiler
 missing_lint_tools() {
-    has_command clang-tidy || echo clang-tidy
+    has_command clang-tidy-22 || echo clang-tidy-22
     has_command clang-query || echo clang-tools
     has_command clang-format || echo clang-format
 }
@@ -113,11 +125,10 @@ use_ccache() {
 # skipped_tests LOG: prints their names, by the log of ctest. Its summary counts them as passed.
 skipped_tests() { sed -nE 's/\x1b\[[0-9;]*m//g; s/^\t *[0-9]+ - (.*) \((Skipped|Disabled)\).*/\1/p' "$1"; }
 
-# count_tests LOG: prints how many tests failed and how many ran, by the log of ctest; "0 0" if it has no summary.
+# count_tests LOG: prints how many tests failed and how many ran, by all summaries of ctest in the log.
 count_tests() {
-    local counts
-    counts=$(sed -nE 's/\x1b\[[0-9;]*m//g; s/^[0-9]+% tests passed, ([0-9]+) tests failed out of ([0-9]+)$/\1 \2/p' "$1")
-    echo "${counts:-0 0}"
+    sed -nE 's/\x1b\[[0-9;]*m//g; s/^[0-9]+% tests passed, ([0-9]+) tests failed out of ([0-9]+)$/\1 \2/p' "$1" |
+        awk '{ failed += $1; ran += $2 } END { print failed + 0, ran + 0 }'
 }
 
 # prepare_redis_server FOLDER: sets KUNCI_TEST_REDIS_SERVER to a redis-server program. If it is set, it may also

@@ -72,10 +72,6 @@ get_boost() {
         forky:libboost1.90-dev sid:libboost1.90-dev
 }
 
-# Each prints the package of Debian that is missing for a lock library of another language.
-missing_redis_py() { /usr/bin/python3 -c 'import redis' 2>/dev/null || echo python3-redis; }
-missing_npm() { has_command npm || echo npm; }
-
 # get_npm_packages FOLDER NAME@VERSION...: puts those that are not there yet into FOLDER/node_modules.
 get_npm_packages() {
     local package

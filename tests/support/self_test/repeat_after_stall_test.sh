@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Usage: repeat_test.sh PROGRAM. Tests which failures of stalling_tests.cpp are followed by another run.
+# Usage: repeat_after_stall_test.sh PROGRAM. Tests which failures of stalling_tests.cpp are followed by another run.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 source "$root/tests/support/scripts/dev-tools.sh"
