@@ -22,7 +22,7 @@ kunci_add_test(lint.finds_unnamed_guards LABEL lint
 # With a malformed file, it would go on with its default checks.
 foreach(folder . examples tests)
     configure_file("${PROJECT_SOURCE_DIR}/${folder}/.clang-tidy" "${PROJECT_BINARY_DIR}/${folder}/.clang-tidy" COPYONLY)
-    kunci_add_test(lint.${folder}/.clang-tidy LABEL lint
+    kunci_add_test(lint.clang_tidy.config_in_${folder} LABEL lint
         COMMAND "${KUNCI_CLANG_TIDY}" --verify-config "--config-file=${PROJECT_SOURCE_DIR}/${folder}/.clang-tidy")
 endforeach()
 
@@ -111,6 +111,7 @@ endforeach()
 add_library(kunci_lint_only OBJECT EXCLUDE_FROM_ALL ${built_elsewhere})
 target_link_libraries(kunci_lint_only PRIVATE kunci::compiled kunci::hiredis kunci_asio kunci_dev_settings)
 set_source_files_properties(build/consumer/main.cpp PROPERTIES COMPILE_OPTIONS "-UKUNCI_TLS;-DCONSUMER_WITH_HIREDIS")
+set_source_files_properties(compat/released/27c95ef_headers.cpp PROPERTIES COMPILE_OPTIONS -UKUNCI_COMPILED)
 # Only a compiler flag includes these two headers.
 set_source_files_properties(build/weight/uses.cpp PROPERTIES COMPILE_OPTIONS
     "-UKUNCI_COMPILED;--include=build/weight/engine_stays_shut.hpp;--include=stress/mutants/mutant.hpp")

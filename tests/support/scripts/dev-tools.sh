@@ -49,7 +49,7 @@ missing_command_needs() { # of the program kunci, and of its tests
     has_header nlohmann/json.hpp || echo nlohmann-json3-dev
     has_command ps || echo procps
 }
-missing_check_tools() { # of the checks of scripts, documents and packages
+missing_check_tools() { # of the checks of scripts, pages and packages
     has_command sqlite3 || echo sqlite3 # runs the SQL of the guide
     has_command doxygen || echo doxygen
     has_command file || echo file # cpack needs it and the next one

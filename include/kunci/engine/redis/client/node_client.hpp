@@ -120,6 +120,7 @@ class NodeClient final : public FailoverListener {
     }
 
   private:
+    // NOLINTNEXTLINE(bugprone-exception-escape): the constructor has refused unusable certificates
     void help(Deadline deadline) noexcept {
         const std::stop_token stop = stop_.get_token();
         const Command none{""};
