@@ -302,11 +302,14 @@ TEST_F(AdminBreak, spares_the_permanent_keys_of_an_application_under_any_key_pre
     }
 }
 
-TEST(AdminBreakOfRedlock, spares_a_permanent_key_that_only_one_server_has) {
+TEST(AdminBreakOfRedlock, spares_a_permanent_key_of_one_server_but_not_the_lock_on_the_others) {
     const std::array<RedisServer, 3> servers;
     servers[0].command({"SET", "lock:etag", some_token});
     const LockAdmin admin{{servers[0].url(), servers[1].url(), servers[2].url()}, unhurried};
     EXPECT_EQ(count_broken(admin.break_locks(admin.status_of_all({"etag"}), at_once)), 0);
+    for (const std::size_t i : {1U, 2U})
+        servers[i].command({"SET", "lock:etag", std::string(32, 'b'), "EX", "600"});
+    EXPECT_EQ(count_broken(admin.break_locks(admin.select({.everything = true}).locks, at_once)), 1);
     EXPECT_EQ(servers[0].cli({"GET", "lock:etag"}), some_token);
 }
 

@@ -126,7 +126,7 @@ class LockAdmin {
     ///     const auto reports = admin.break_locks(admin.select({.prefix = "job:"}).locks);
     ///
     /// A shared lock loses only the holders in its `tenure`, which has at most 100 unless it is from `select()`. Foreign
-    /// keys and the records of `kunci run` are spared.
+    /// keys, keys without an expiry and the records of `kunci run` are spared.
     /// If the process dies meanwhile, each lock is either untouched, or becomes free after its notice.
     [[nodiscard]] KUNCI_ADMIN_INLINE std::vector<BreakReport> break_locks(
         const std::vector<LockStatus>& seen, const BreakOptions& options = BreakOptions()) const;

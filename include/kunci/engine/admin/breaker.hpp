@@ -45,7 +45,7 @@ namespace kunci::detail::admin {
     // A time slot that 0.1.0 has claimed looks like a held lock, so its name must decide.
     if (is_bookkeeping(lock.lock_key) || is_window_key(lock.lock_key)) return true;
     // An application may keep its data under the key prefix. A checksum looks like a token, but every lock expires.
-    if (lock.longest_time_left == (std::chrono::milliseconds::max)()) return true;
+    if (lock.status.is_stuck || lock.status.time_left == (std::chrono::milliseconds::max)()) return true;
     if (lock.secrets.empty() || lock.status.has_other_type)
         return lock.status.state == LockStatus::State::foreign && !may_be_shared(lock.status);
     return !is_rest(lock) && !is_token(lock.secrets.front());
