@@ -65,12 +65,15 @@ TEST_P(ServiceEnd, is_bounded_on_a_hung_server) {
 }
 
 TEST_P(ServiceEnd, leaves_nothing_of_an_acquire_in_flight) {
-    std::optional locks{relayed_client()};
+    std::optional locks{relayed_client(observed())};
+    const std::size_t earlier_grants = observer_.count(Kind::acquired);
     servers_.each_relay([](Relay& relay) { relay.delay(Way::to_client, 400ms, 400ms); });
     locks->start_waiter("k", {.ttl = 5min, .hold_at_least = 5min});
     ASSERT_TRUE(servers_.all_get());
     end_service(locks);
-    EXPECT_TRUE(servers_.become_empty(in_the_end)) << repeat_if_stalled(200ms);
+    // After a stall of the machine, the grant may have come before the end. Its key then stays for `hold_at_least`.
+    ASSERT_EQ(observer_.count(Kind::acquired), earlier_grants) << repeat_if_stalled(200ms);
+    EXPECT_TRUE(servers_.become_empty(in_the_end));
 }
 
 TEST_P(ServiceEnd, does_the_releases_that_destructors_start_during_it) {
