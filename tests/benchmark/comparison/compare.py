@@ -23,7 +23,6 @@ def parse(words: list[str]) -> argparse.Namespace:
                         default=Path(__file__).resolve().parents[3] / "cmake/packaging/UPGRADING.md")
     parser.add_argument("--simulation-offset", type=int, default=0, metavar="N",
                         help="give the candidate other simulation seeds, to see what chance alone does")
-    parser.add_argument("--brief", action="store_true", help="look for rare overlaps only in the cases with faults")
     parser.add_argument("--verbose", action="store_true", help="list each case, not only the worst of each workload")
     return parser.parse_args(words)
 
@@ -34,7 +33,7 @@ def main(words: list[str]) -> int:
     candidate = Program(options.candidate, options.simulation_offset)
     try:
         acceptances = read_acceptances(options.accepted, baseline.commit, options.upgrading) if options.accepted else []
-        verdict = Verdict(sample(baseline, candidate, options.cases, options.brief), acceptances)
+        verdict = Verdict(sample(baseline, candidate, options.cases), acceptances)
     except (ListError, ProgramError, OSError) as error:
         print(f"error: {error}", file=sys.stderr)
         return 2

@@ -103,11 +103,11 @@ class Figures(Fixture):
 
     def test_a_new_overlap_in_a_quarter_of_the_runs_fails_wherever_those_runs_lie(self) -> None:
         dice = random.Random(1)
-        for case, heading, option in [(FAULTS, "WORSE: overlaps", "--brief"), (CALM, "OVERLAP", "--verbose")] * 4:
+        for case, heading in [(FAULTS, "WORSE: overlaps"), (CALM, "OVERLAP WITHOUT A FAULT")] * 4:
             overlaps = [float(dice.random() < 0.25) for _ in range(max(CRITICAL_T))]
             with self.subTest(case=case, overlaps=overlaps):
                 self.prepare(self.candidate, case, overlaps=overlaps)
-                self.expect(1, f"^{heading}", "--cases", case, option)
+                self.expect(1, f"^{heading}", "--cases", case)
 
     def test_a_rare_overlap_that_the_baseline_shows_in_other_runs_passes(self) -> None:
         self.prepare(self.baseline, FAULTS, overlaps=[0.0] * 19 + [1.0])

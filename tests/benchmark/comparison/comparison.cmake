@@ -43,7 +43,7 @@ set(workloads $<TARGET_FILE:kunci_workloads>)
 
 add_workloads_of_releases(comparison ${KUNCI_LAST_RELEASE} ${KUNCI_COMPARE_WITH})
 add_python_test(comparison with_the_last_release compare.py ${workloads}_${KUNCI_LAST_RELEASE} ${workloads}
-    --accepted "${CMAKE_CURRENT_LIST_DIR}/accepted.ini" $<$<BOOL:${KUNCI_BRIEF_TESTS}>:--brief>)
+    --accepted "${CMAKE_CURRENT_LIST_DIR}/accepted.ini")
 add_python_test(comparison judges_rightly compare_test.py)
 add_python_test(comparison workloads_do_what_they_say workloads_test.py ${workloads}_${KUNCI_LAST_RELEASE})
 

@@ -34,23 +34,22 @@ def may_be_new(overlaps: Change, candidate: Rows) -> bool:
     return any(candidate.values("overlaps", max(overlaps.seeds, SEEDS_TO_FIND_AN_OVERLAP)))
 
 
-def sample_case(baseline: Program, candidate: Program, case: str, is_brief: bool) -> list[Change]:
+def sample_case(baseline: Program, candidate: Program, case: str) -> list[Change]:
     before, after = Rows(baseline, case), Rows(candidate, case)
     changes: dict[str, Change] = {}
     undecided = figures_of(case)
     fewest_seeds = 2 if has_faults(case) else 1  # a run has many calls, but only two faults
-    seeks_overlap = has_faults(case) or not is_brief
     for seeds in (each for each in CRITICAL_T if each >= fewest_seeds):
         for name in figures_of(case):
             changes[name] = Change(case, name, before.values(name, seeds), after.values(name, seeds))
         # A figure that has passed once asks for no more seeds, or some figure of a noisy case always would.
         undecided = [name for name in undecided if changes[name].is_undecided and seeds < MOST_SEEDS]
-        if not undecided and not (seeks_overlap and may_be_new(changes["overlaps"], after)):
+        if not undecided and not may_be_new(changes["overlaps"], after):
             break
     return list(changes.values())
 
 
-def sample(baseline: Program, candidate: Program, pattern: str = "*", is_brief: bool = False) -> list[Change]:
+def sample(baseline: Program, candidate: Program, pattern: str = "*") -> list[Change]:
     """Returns each figure of each case whose name matches the pattern."""
     known = set(baseline.cases())
     if unpaired := known ^ set(candidate.cases()):
@@ -59,5 +58,5 @@ def sample(baseline: Program, candidate: Program, pattern: str = "*", is_brief: 
     if not cases:
         raise ProgramError(f"no case matches '{pattern}'")
     with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-        by_case = pool.map(lambda case: sample_case(baseline, candidate, case, is_brief), cases)
+        by_case = pool.map(lambda case: sample_case(baseline, candidate, case), cases)
         return [change for changes in by_case for change in changes]
