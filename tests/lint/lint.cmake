@@ -1,5 +1,6 @@
 # clang-format, clang-tidy and actionlint. The suite lint sees every file. The suite analyzer adds clang's static
-# analyzer for each example and each file of the command, which takes several times as long.
+# analyzer for each example and each file of the command, and the checks for unused names, which look only at a unit's
+# own file. That takes several times as long.
 
 find_program(KUNCI_ACTIONLINT actionlint)
 find_program(KUNCI_CLANG_FORMAT clang-format REQUIRED)
@@ -58,10 +59,12 @@ function(add_merged path)
     add_library(${target} OBJECT EXCLUDE_FROM_ALL "${source}")
     target_link_libraries(${target} PRIVATE kunci::compiled kunci::hiredis kunci_asio kunci_boost kunci_shop_proto kunci_dev_settings)
     target_compile_options(${target} PRIVATE ${arg_FLAGS})
-    # The analyzer starts only from the functions in a unit's own file. In a namespace, `main` needs a `return`.
-    # What src.hpp includes is there to define functions.
-    add_tidy(lint ${name} "${source}" --extra-arg=-Wno-return-type
-        --checks=-clang-analyzer-*,-bugprone-suspicious-include,-misc-definitions-in-headers)
+    # The analyzer starts only from the functions in a unit's own file.
+    set(checks -clang-analyzer-*,-bugprone-suspicious-include)
+    if(cmake/kunci.cpp IN_LIST arg_FILES)  # what that includes is there to define functions
+        string(APPEND checks ,-misc-definitions-in-headers)
+    endif()
+    add_tidy(lint ${name} "${source}" --checks=${checks} --extra-arg=-Wno-return-type)  # for a `main` in a namespace
 endfunction()
 
 # take(<variable> <list> <pattern>): moves the files that match out of the list.

@@ -1,4 +1,4 @@
-# cmake -DCOMPILE=<compiler;flag;...> -DSOURCE=<file> -P check-compile-fail.cmake
+# cmake -DCOMPILE=<compiler;flag;...> -DSOURCE=<file> -P check.cmake
 #
 # Compiles one source twice. As it stands it must compile, which shows that the misuse in it is all that is
 # wrong; with REJECT defined it must not, and the compiler must say what the source's line

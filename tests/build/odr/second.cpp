@@ -2,9 +2,6 @@
 
 #include <cstdio>
 
-// For clang-tidy: no example makes a store, so its part of the engine would not be instantiated.
-template class kunci::FencedStore<kunci::testing::InMemoryConnection>;
-
 // Linking this with first.cpp, compiled as another C++ and after hostile macros, shows that nothing in kunci
 // is defined twice; running it, that both units mean the same things by the same names.
 int main() {

@@ -1,4 +1,4 @@
-// Tests that stall and fail on purpose, for repeat_test.sh.
+// Tests that stall and fail on purpose, for repeat_after_stall_test.sh.
 #include "support/slack.hpp"
 #include "support/stand_still.hpp"
 
