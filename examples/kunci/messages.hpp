@@ -121,7 +121,7 @@ inline void detach(std::initializer_list<int> streams, bool only_closed = false)
     for (const int stream : streams) {
         if (only_closed && ::fcntl(stream, F_GETFD) >= 0) continue;
         const int null = ::open("/dev/null", O_RDWR);
-        if (null == stream) continue;
+        if (null < 0 || null == stream) continue;
         ::dup2(null, stream);
         ::close(null);
     }

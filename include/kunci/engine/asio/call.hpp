@@ -163,8 +163,9 @@ struct InitiationOn {
     using executor_type = typename Net::Executor;  // NOLINT(readability-identifier-naming): as Asio wants it
 
     [[nodiscard]] executor_type get_executor() const noexcept {
-        const executor_type executor = client ? client->executor_if_any() : executor_type{};
-        return executor ? executor : typename Net::SystemExecutor{};
+        executor_type executor = client ? client->executor_if_any() : executor_type{};
+        if (!executor) executor = typename Net::SystemExecutor{};
+        return executor;
     }
 
     typename AsioClient<Net>::Handle client;
