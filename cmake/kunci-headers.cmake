@@ -12,20 +12,21 @@ endif()
 string(REGEX REPLACE "[[*?]" "[\\0]" kunci_literal_root "${PROJECT_SOURCE_DIR}")  # the path is no pattern
 file(GLOB_RECURSE KUNCI_CORE_HEADERS ${kunci_watch} RELATIVE "${PROJECT_SOURCE_DIR}" "${kunci_literal_root}/include/*.hpp")
 
-# kunci_take_headers(<variable> <pattern>): moves the headers whose paths below include/kunci/ begin so out of the core.
-function(kunci_take_headers variable pattern)
-    set(taken ${KUNCI_CORE_HEADERS})
-    list(FILTER taken INCLUDE REGEX "^include/kunci/(${pattern})")
+# kunci_take_files(<variable> <list> <pattern>): moves the files that match out of the list. Some file must match.
+function(kunci_take_files variable list pattern)
+    set(taken ${${list}})
+    list(FILTER taken INCLUDE REGEX "${pattern}")
     if(NOT taken)
-        message(FATAL_ERROR "kunci: found no header like ${pattern} in ${PROJECT_SOURCE_DIR}/include")
+        message(FATAL_ERROR "kunci: found no file like ${pattern} in ${PROJECT_SOURCE_DIR}")
     endif()
-    list(REMOVE_ITEM KUNCI_CORE_HEADERS ${taken})
+    list(REMOVE_ITEM ${list} ${taken})
     set(${variable} ${taken} PARENT_SCOPE)
-    set(KUNCI_CORE_HEADERS ${KUNCI_CORE_HEADERS} PARENT_SCOPE)
+    set(${list} ${${list}} PARENT_SCOPE)
 endfunction()
 
-kunci_take_headers(KUNCI_EVENT_LOOP_HEADERS "asio\\.hpp|boost_|adapters/asio/net\\.hpp|adapters/boost_|(adapters/|engine/)?callback")
-kunci_take_headers(KUNCI_HIREDIS_TLS_HEADERS "engine/redis/tls/")
+kunci_take_files(KUNCI_EVENT_LOOP_HEADERS KUNCI_CORE_HEADERS
+    "^include/kunci/(asio\\.hpp|boost_|adapters/asio/net\\.hpp|adapters/boost_|(adapters/|engine/)?callback)")
+kunci_take_files(KUNCI_HIREDIS_TLS_HEADERS KUNCI_CORE_HEADERS "^include/kunci/engine/redis/tls/")
 # URLs and their options stay in the core, because the clients for event loops take them.
-kunci_take_headers(KUNCI_HIREDIS_HEADERS
-    "hiredis\\.hpp|adapters/hiredis/(clients|connection|definitions)|engine/redis/|(adapters/|engine/)?admin")
+kunci_take_files(KUNCI_HIREDIS_HEADERS KUNCI_CORE_HEADERS
+    "^include/kunci/(hiredis\\.hpp|adapters/hiredis/(clients|connection|definitions)|engine/redis/|(adapters/|engine/)?admin)")

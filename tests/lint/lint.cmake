@@ -67,26 +67,19 @@ function(add_merged path)
     add_tidy(lint ${name} "${source}" --checks=${checks} --extra-arg=-Wno-return-type)  # for a `main` in a namespace
 endfunction()
 
-# take(<variable> <list> <pattern>): moves the files that match out of the list.
-macro(take variable list pattern)
-    set(${variable} ${${list}})
-    list(FILTER ${variable} INCLUDE REGEX "${pattern}")
-    list(FILTER ${list} EXCLUDE REGEX "${pattern}")
-endmacro()
-
 set(headers ${KUNCI_CORE_HEADERS} ${KUNCI_EVENT_LOOP_HEADERS} ${KUNCI_HIREDIS_HEADERS} ${KUNCI_HIREDIS_TLS_HEADERS})
 file(GLOB engine_files CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}" "${PROJECT_SOURCE_DIR}/cmake/*.cpp")
 file(GLOB_RECURSE programs CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}" "${PROJECT_SOURCE_DIR}/examples/*.cpp")
 set(examples ${programs})
-take(command_files examples "^examples/kunci/")
+kunci_take_files(command_files examples "^examples/kunci/")
 # With both Asios in one unit, kunci's short names are ambiguous.
-take(boost_headers headers boost)
-take(boost_examples examples boost)
-set(system_headers ${headers})
-list(FILTER system_headers INCLUDE REGEX /detail/os/)
+kunci_take_files(boost_headers headers boost)
+kunci_take_files(boost_examples examples boost)
+set(os_headers ${headers})
+list(FILTER os_headers INCLUDE REGEX /detail/os/)
 
 add_merged(library FILES ${headers} ${engine_files})
-add_merged(portable_calls FILES ${system_headers} FLAGS -DKUNCI_OS_PORTABLE)
+add_merged(portable_calls FILES ${os_headers} FLAGS -DKUNCI_OS_PORTABLE)
 add_merged(examples/boost FILES ${boost_headers} PROGRAMS ${boost_examples})
 add_merged(examples/examples PROGRAMS ${examples})
 add_merged(examples/command FILES ${command_files} FLAGS -DKUNCI_VERSION_STRING="0")

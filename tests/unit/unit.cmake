@@ -9,9 +9,7 @@ file(GLOB_RECURSE sources CONFIGURE_DEPENDS RELATIVE "${CMAKE_CURRENT_SOURCE_DIR
 
 # add_unit_program(<name> <pattern of its folders> [HEADER_ONLY]): takes its files out of `sources`.
 function(add_unit_program name pattern)
-    set(taken ${sources})
-    list(FILTER taken INCLUDE REGEX "^unit/(${pattern})/")
-    list(REMOVE_ITEM sources ${taken})
+    kunci_take_files(taken sources "^unit/(${pattern})/")
     set(sources ${sources} PARENT_SCOPE)
     # Only the clients have threads.
     if(KUNCI_SANITIZE STREQUAL "thread" AND NOT name STREQUAL "client")
