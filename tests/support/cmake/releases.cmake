@@ -7,9 +7,12 @@ find_package(Git QUIET)
 # is its compiled engine, from 0.4.0 on. Both are missing in a clone that lacks the commit, since such a clone must still
 # configure. They are also missing with another compiler than g++, since one build of a release is enough.
 function(kunci_add_release commit)
+    if(TARGET kunci_of_${commit} OR NOT CMAKE_CXX_COMPILER_ID STREQUAL "GNU" OR KUNCI_SANITIZE)
+        return()
+    endif()
     execute_process(COMMAND "${GIT_EXECUTABLE}" -C "${PROJECT_SOURCE_DIR}" cat-file -e "${commit}:include"
         RESULT_VARIABLE is_missing OUTPUT_QUIET ERROR_QUIET)
-    if(is_missing OR TARGET kunci_of_${commit} OR NOT CMAKE_CXX_COMPILER_ID STREQUAL "GNU" OR KUNCI_SANITIZE)
+    if(is_missing)
         return()
     endif()
     set(folder "${PROJECT_BINARY_DIR}/tests/release-${commit}")
