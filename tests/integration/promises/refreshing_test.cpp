@@ -27,16 +27,20 @@ TEST_P(Refreshing, leaves_nothing_behind_a_release_though_the_link_is_slow_and_u
     Client locks = relayed_client();
     servers_.each_relay([](Relay& relay) { relay.delay(Way::both, 0ms, 10ms); });
     int released_in_time = 0;
+    bool is_released = false;
     for (int i = 0; i < 25; ++i) {
         Guard guard = locks.lock("k", {.ttl = 60ms, .wait_timeout = 10s});
         let_pass(15ms);
         std::error_code error;
-        if (!guard.release(error)) continue;
+        is_released = guard.release(error);
+        if (!is_released) continue;
         ++released_in_time;
         ASSERT_FALSE(servers_.is_taken());
     }
     EXPECT_GT(released_in_time, 0) << repeat_if_stalled(25ms);
     let_pass(60ms);
+    // After a release that has failed, a stall may have delayed the last refresh.
+    EXPECT_FALSE(is_released && servers_.is_taken());
     EXPECT_TRUE(servers_.all_lose("k", slack));
 }
 
