@@ -92,16 +92,16 @@ TEST_F(AssertionsDeathTest, a_release_queue_needs_a_limited_timeout) {
 TEST_F(AssertionsDeathTest, a_release_queue_takes_no_held_lease) {
     script_.acquire();
     ReleaseQueue queue{1, 1s};
-    EXPECT_DEATH(static_cast<void>(queue.begin_batch({script_.lease}, script_.now)),
-                 failure_in("release_queue.hpp", "algo::all_of(added, is_releasing)"));
+    EXPECT_DEATH(static_cast<void>(queue.begin_batch({{{.number = 1}, script_.lease}}, script_.now)),
+                 failure_in("release_queue.hpp", "lease.release_has_begun()"));
 }
 
 TEST_F(AssertionsDeathTest, a_release_queue_of_a_redlock_takes_no_lease_of_one_server) {
     script_.acquire();
     script_.lease.release(script_.now, script_.now + 1s, true);
     ReleaseQueue queue{3, 1s};
-    EXPECT_DEATH(static_cast<void>(queue.begin_batch({script_.lease}, script_.now)),
-                 failure_in("release_queue.hpp", "(next_->terms().nodes == 1) == is_one_server_"));
+    EXPECT_DEATH(static_cast<void>(queue.begin_batch({{{.number = 1}, script_.lease}}, script_.now)),
+                 failure_in("release_queue.hpp", "(lease.terms().nodes == 1) == is_one_server_"));
 }
 
 }  // namespace kunci::protocol::assertions_test

@@ -142,8 +142,8 @@ class BackgroundReleaser final {
     /// After the end, another thread may run the task at once. So the caller must touch nothing more.
     [[nodiscard]] std::optional<TimePoint> advance() try {
         while (begin_batch()) {
-            if (pump_.drive(*this)) return queue_.wake_at(clock_.now());
-            if (const auto until = queue_.rest(clock_.now())) return until;
+            if (pump_.drive(*this)) return queue_.wake_at();
+            if (const auto until = queue_.rest()) return until;
         }
         return std::nullopt;
     } catch (...) {
@@ -184,11 +184,23 @@ class BackgroundReleaser final {
             return false;
         }
         ++batches_;
-        const auto is_wanted = [this](std::string_view key) { return algo::contains(wanted_keys_, key); };
-        if (!wanted_keys_.empty())
-            queue_.put_first(is_wanted, std::exchange(wanted_nodes_, {}), clock_.now());
+        note_finished();
+        for (const std::string& key : wanted_keys_) {
+            owed_.for_each_owed_on(key, wanted_nodes_, [this](protocol::ReleaseQueue::Entry& entry) {
+                queue_.put_first(entry, wanted_nodes_, clock_.now());
+            });
+        }
         wanted_keys_.clear();
+        wanted_nodes_ = {};
         return true;
+    }
+
+    void note_finished() {
+        KUNCI_ASSERT(is_locked(mutex_));
+        for (const auto& [position, lease] : queue_.take_finished()) {
+            owed_.finish(lease);
+            tell_followers(lease, {});
+        }
     }
 
     /// `failed_on`: where the release of `lease` has just failed.
@@ -215,10 +227,9 @@ class BackgroundReleaser final {
 
     [[nodiscard]] std::optional<protocol::Request> next_request(TimePoint now) {
         auto request = queue_.next_request(now);
-        for (const protocol::Lease& lease : queue_.take_finished()) {
+        if (queue_.has_finished()) {
             const std::lock_guard lock{mutex_};
-            owed_.finish(lease);
-            tell_followers(lease, {});
+            note_finished();
         }
         return request;
     }

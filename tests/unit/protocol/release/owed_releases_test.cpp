@@ -89,7 +89,7 @@ TEST(OwedReleasesTest, an_unanswered_command_and_a_key_on_a_minority_are_always_
 TEST(OwedReleasesTest, a_lease_is_handed_over_once_and_released_for_one_ttl) {
     OwedReleases owed{1s};
     ASSERT_TRUE(owed.add(refreshing(), HolderIs::gone, origin));
-    Lease lease = owed.take_new().front();
+    Lease lease = owed.take_new().begin()->second;
     EXPECT_TRUE(owed.take_new().empty());
     TimePoint last = origin;
     while (lease.phase() == LeasePhase::releasing) {
@@ -134,10 +134,24 @@ TEST(OwedReleasesTest, names_the_nodes_that_may_have_this_key_from_an_earlier_le
     EXPECT_EQ(owed.owed_on("lock:k", until_then), NodeSet::of(0));
 }
 
+TEST(OwedReleasesTest, finds_the_leases_of_a_key_that_some_nodes_have_yet_to_answer) {
+    const Outcome ok = LeaseScript::ok();
+    const Outcome taken = LeaseScript::taken();
+    OwedReleases owed{1s};
+    owed.add(tried({ok, taken, taken}, "j", "other key"), HolderIs::unaware, origin);
+    owed.add(tried({ok, taken, taken}, "k", "wanted"), HolderIs::unaware, origin);
+    owed.add(tried({taken, ok, taken}, "k", "other node"), HolderIs::unaware, origin);
+    const ReleaseSchedule::Leases in_the_queue = owed.take_new();
+    std::vector<std::string_view> tokens;
+    owed.for_each_owed_on("lock:k", kunci::detail::NodeSet::of(0),
+                          [&](const ReleaseSchedule::Entry& each) { tokens.push_back(each.second.token()); });
+    EXPECT_EQ(tokens, std::vector<std::string_view>{"wanted"});
+}
+
 TEST(OwedReleasesTest, a_lease_that_only_echoes_is_in_the_way_of_nobody) {
     OwedReleases owed{1s};
     owed.add(tried({LeaseScript::maybe_executed()}), HolderIs::unaware, origin);
-    const Lease lease = owed.take_new().front();
+    const Lease lease = owed.take_new().begin()->second;
     owed.note_outcome(answered(lease, {LeaseScript::unreachable()}));
     EXPECT_FALSE(owed.owed_on("lock:k").empty());
     owed.note_outcome(answered(lease, {LeaseScript::integer(0)}));
@@ -160,7 +174,8 @@ TEST(OwedReleasesTest, hold_at_least_applies_unless_the_caller_never_got_the_loc
         script.acquire();
         OwedReleases owed{1s};
         owed.add(std::move(script.lease), holder, origin);
-        const auto line = test::line_of(owed.take_new().front().next_request(origin + 1s).value().command);
+        const auto line =
+            test::line_of(owed.take_new().begin()->second.next_request(origin + 1s).value().command);
         EXPECT_TRUE(line.ends_with(holder == HolderIs::gone ? " token 4000" : " token")) << line;
     }
 }

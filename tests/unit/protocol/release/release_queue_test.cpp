@@ -7,7 +7,7 @@
 
 #include <chrono>
 #include <cstddef>
-#include <list>
+#include <cstdint>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -41,7 +41,9 @@ struct Rig {
 
     void add(Lease lease, std::size_t copies = 1) {
         lease.release(now, now + 30s, true);
-        EXPECT_TRUE(queue.begin_batch(std::list<Lease>(copies, lease), now));
+        ReleaseQueue::Leases leases;
+        for (std::size_t i = 0; i < copies; ++i) leases.try_emplace({++added}, lease);
+        EXPECT_TRUE(queue.begin_batch(std::move(leases), now));
     }
     std::vector<Request> batch() {
         std::vector<Request> all;
@@ -56,9 +58,7 @@ struct Rig {
     /// Sends all that is due while node 0 is down. Returns how many requests went to that node.
     std::size_t run_without_first_node() {
         std::size_t failed = 0;
-        for (int idle = 0; idle < 2;) {  // the first empty batch may only end a pass
-            const auto sent = batch();
-            idle = sent.empty() ? idle + 1 : 0;
+        for (auto sent = batch(); !sent.empty(); sent = batch()) {
             for (const Request& request : sent) {
                 failed += request.node == 0 ? 1 : 0;
                 answer(request, request.node == 0 ? LeaseScript::unreachable() : LeaseScript::integer(1));
@@ -68,6 +68,7 @@ struct Rig {
     }
 
     TimePoint now{1h};
+    std::uint64_t added = 0;
     ReleaseQueue queue;
 };
 
@@ -77,8 +78,6 @@ TEST(ReleaseQueueTest, hands_back_a_released_lease_and_then_has_no_work) {
     const LockKey* key = rig.answer(rig.batch().at(0));
     ASSERT_NE(key, nullptr);
     EXPECT_EQ(key->view(), "lock:k");
-    EXPECT_TRUE(rig.batch().empty());
-    EXPECT_TRUE(rig.batch().empty());
     EXPECT_EQ(rig.queue.take_finished().size(), 1U);
     EXPECT_FALSE(rig.queue.begin_batch({}, rig.now));
 }
@@ -88,7 +87,7 @@ TEST(ReleaseQueueTest, widens_its_window_with_replies_and_narrows_it_without) {
     rig.add(with_keys(1, 1), 20);
     const auto first = rig.batch();
     ASSERT_EQ(first.size(), 1U);
-    EXPECT_EQ(rig.queue.wake_at(rig.now), TimePoint::max());
+    EXPECT_EQ(rig.queue.wake_at(), TimePoint::max());
     rig.answer(first[0]);
     const auto second = rig.batch();
     ASSERT_EQ(second.size(), 2U);
@@ -102,7 +101,7 @@ TEST(ReleaseQueueTest, ends_a_batch_at_its_limit_and_lets_a_new_lease_go_first) 
     std::size_t sent = 0;
     for (; const auto request = rig.queue.next_request(rig.now); ++sent) rig.answer(*request);
     EXPECT_EQ(sent, ReleaseQueue::max_batch);
-    EXPECT_LE(rig.queue.wake_at(rig.now), rig.now);
+    EXPECT_LE(rig.queue.wake_at(), rig.now);
     Lease other{LockKey{"lock:", "k"}, "other", {.nodes = 3}, 1};
     other.begin({});
     (void)other.next_request(rig.now);
@@ -119,7 +118,7 @@ TEST(ReleaseQueueTest, asks_a_silent_node_once_a_pause_and_delays_no_other) {
     const auto sent = rig.batch();
     EXPECT_EQ(sent.size(), 20U);
     for (const Request& request : sent) rig.answer(request);
-    EXPECT_EQ(rig.queue.rest(rig.now), rig.now + 100ms);
+    EXPECT_EQ(rig.queue.rest(), rig.now + 100ms);
     rig.now += 100ms;
     const auto probes = rig.batch();
     ASSERT_EQ(probes.size(), 1U);
@@ -127,16 +126,55 @@ TEST(ReleaseQueueTest, asks_a_silent_node_once_a_pause_and_delays_no_other) {
     EXPECT_EQ(rig.batch().size(), 10U);
 }
 
+TEST(ReleaseQueueTest, sends_what_is_due_in_that_order_and_sleeps_until_the_next) {
+    Rig rig{1};
+    rig.queue.hurry();  // no window
+    const TimePoint start = rig.now;
+    for (const char* token : {"early", "late"}) {
+        LeaseScript script{{}, token};
+        script.acquire();
+        rig.add(script.lease);
+        rig.answer(rig.batch().at(0), LeaseScript::unreachable());
+        rig.now += 10ms;
+    }
+    EXPECT_EQ(rig.queue.wake_at(), start + ReleaseBackoff::shortest);
+    rig.now += 1s;
+    const auto sent = rig.batch();
+    ASSERT_EQ(sent.size(), 2U);
+    EXPECT_TRUE(test::line_of(sent[0].command).ends_with(" early"));
+    EXPECT_EQ(rig.queue.wake_at(), TimePoint::max());
+}
+
+TEST(ReleaseQueueTest, is_urgent_until_each_release_has_had_an_answer) {
+    Rig rig{1};
+    rig.add(in_doubt(), 2);
+    for (int i = 0; i < 2; ++i) {
+        EXPECT_TRUE(rig.queue.is_urgent());
+        rig.answer(rig.batch().at(0), LeaseScript::integer(0));
+    }
+    EXPECT_FALSE(rig.queue.is_urgent());
+    rig.now = rig.queue.wake_at();
+    rig.answer(rig.batch().at(0), LeaseScript::unreachable());
+    EXPECT_TRUE(rig.queue.is_urgent());
+}
+
 TEST(ReleaseQueueTest, drops_the_excess_of_leases_that_remain_only_on_silent_nodes) {
     Rig rig{3};
     rig.add(with_keys(3, 3), ReleaseQueue::most_for_silent_nodes + 7);
     rig.run_without_first_node();
-    EXPECT_EQ(rig.queue.take_finished().size(), 7U);
+    rig.now += 100ms;
+    rig.run_without_first_node();
+    const ReleaseQueue::Leases dropped = rig.queue.take_finished();
+    EXPECT_EQ(dropped.size(), 7U);
+    for (const auto& [position, lease] : dropped)
+        EXPECT_LT(position.number, 200U) << "it is not among the oldest";
 }
 
 TEST(ReleaseQueueTest, drops_no_lease_that_may_lock_others_out) {
     Rig rig{1};
     rig.add(with_keys(1, 1), ReleaseQueue::most_for_silent_nodes + 7);
+    rig.run_without_first_node();
+    rig.now += 100ms;
     rig.run_without_first_node();
     EXPECT_TRUE(rig.queue.take_finished().empty());
 }
@@ -146,10 +184,7 @@ TEST(ReleaseQueueTest, reports_a_free_lock_at_the_first_reply_and_when_an_echo_f
     rig.add(in_doubt());
     const auto is_free_after = [&](const Outcome& outcome) {
         rig.now += 1s;
-        const Request request = rig.batch().at(0);
-        const bool is_free = rig.answer(request, outcome) != nullptr;
-        EXPECT_TRUE(rig.batch().empty());  // ends the pass
-        return is_free;
+        return rig.answer(rig.batch().at(0), outcome) != nullptr;
     };
     EXPECT_FALSE(is_free_after(LeaseScript::unreachable()));
     EXPECT_TRUE(is_free_after(LeaseScript::integer(0)));
@@ -170,7 +205,7 @@ TEST(ReleaseQueueTest, pauses_echoes_after_a_slow_one_but_no_first_release) {
     rig.add(in_doubt());
     rig.answer(rig.batch().at(0), LeaseScript::integer(0));
     ASSERT_TRUE(rig.batch().empty());
-    rig.now = rig.queue.wake_at(rig.now);
+    rig.now = rig.queue.wake_at();
     const Request echo = rig.batch().at(0);
     rig.now += 20ms;
     rig.answer(echo, LeaseScript::integer(0));
@@ -178,7 +213,7 @@ TEST(ReleaseQueueTest, pauses_echoes_after_a_slow_one_but_no_first_release) {
     // This lease has its first echo due after 50 ms.
     rig.add(in_doubt());
     rig.answer(rig.batch().at(0), LeaseScript::integer(0));
-    EXPECT_EQ(rig.queue.wake_at(rig.now), end_of_pause);
+    EXPECT_EQ(rig.queue.wake_at(), end_of_pause);
     rig.now = end_of_pause - 1ns;
     EXPECT_TRUE(rig.batch().empty());
     rig.now = end_of_pause;
@@ -195,7 +230,7 @@ TEST(ReleaseQueueTest, gives_every_lease_one_last_try_regardless_of_window_and_p
         ASSERT_EQ(sent.size(), 5U);
         EXPECT_EQ(rig.answer(sent[0]), nullptr);  // nobody is left to be told
         for (std::size_t i = 1; i < sent.size(); ++i) rig.answer(sent[i], LeaseScript::unreachable());
-        EXPECT_EQ(rig.queue.rest(rig.now), std::nullopt);
+        EXPECT_EQ(rig.queue.rest(), std::nullopt);
         EXPECT_FALSE(rig.queue.begin_batch({}, rig.now));
     }
 }
@@ -207,7 +242,7 @@ TEST(ReleaseQueueTest, ends_the_last_round_soon_unless_a_lease_may_lock_others_o
         rig.queue.stop(rig.now);
         ASSERT_FALSE(rig.batch().empty());
         const TimePoint end = rig.now + (keys == 1 ? ReleaseQueue::shortest_last_round : 1600ms);
-        EXPECT_EQ(rig.queue.wake_at(rig.now), end);
+        EXPECT_EQ(rig.queue.wake_at(), end);
         EXPECT_TRUE(rig.queue.awaits_outcomes(end - 1ns));
         EXPECT_FALSE(rig.queue.awaits_outcomes(end));
     }
@@ -219,7 +254,7 @@ TEST(ReleaseQueueTest, ends_the_last_round_by_a_given_time_but_always_leaves_it_
         rig.add(with_keys(2, 3));
         rig.queue.stop(rig.now, rig.now + left);
         ASSERT_FALSE(rig.batch().empty());
-        EXPECT_EQ(rig.queue.wake_at(rig.now), rig.now + (std::max)(left, ReleaseQueue::shortest_last_round));
+        EXPECT_EQ(rig.queue.wake_at(), rig.now + (std::max)(left, ReleaseQueue::shortest_last_round));
     }
 }
 

@@ -5,13 +5,13 @@
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/release/release_schedule.hpp>
 #include <kunci/impl/traces.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/time.hpp>
 
 #include <cstddef>
 #include <cstdint>
-#include <list>
 #include <map>
 #include <string>
 #include <string_view>
@@ -42,17 +42,18 @@ class OwedReleases {
         if (holder == HolderIs::unaware) lease.give_up_least_hold();
         lease.release(now, saturating_add(now, lease.terms().key_ttl()), true);
         if (is_duplicate(lease, now)) return false;
-        const Lease& added = new_.emplace_back(std::move(lease));
+        ReleaseSchedule::Entry& entry = *new_.try_emplace({++additions_}, std::move(lease)).first;
+        const Lease& added = entry.second;
         nodes_ = added.terms().nodes;
         finish(added);
-        const Owed owed{added.traces(), added.unreleased_nodes(), now, ++additions_};
+        const Owed owed{added.traces(), added.unreleased_nodes(), now, additions_, &entry};
         unfinished_.emplace(view_of(added), owed);
         unanswered_.emplace(view_of(added), owed);
         return true;
     }
 
     /// Returns the leases that were added since the last call, for the queue.
-    [[nodiscard]] std::list<Lease> take_new() noexcept { return std::exchange(new_, {}); }
+    [[nodiscard]] ReleaseSchedule::Leases take_new() noexcept { return std::exchange(new_, {}); }
 
     [[nodiscard]] bool has_new() const { return !new_.empty(); }
 
@@ -92,6 +93,15 @@ class OwedReleases {
         return nodes;
     }
 
+    /// Calls `use(entry)` for each lease of `key` whose release some of `nodes` have yet to answer.
+    /// REQUIRES: all leases are in the queue: none is new, and `finish` was called for each that has left.
+    void for_each_owed_on(std::string_view key, kunci::detail::NodeSet nodes, const auto& use) const {
+        KUNCI_ASSERT(!has_new());
+        for (auto each = unanswered_.lower_bound(View{key, {}}); is_of(key, each); ++each) {
+            if (each->second.nodes.meets(nodes)) use(*each->second.entry);
+        }
+    }
+
     /// Returns the digests of the tokens that may still keep a reader of `key` out of `node`.
     [[nodiscard]] std::vector<std::int64_t> writers_on(NodeIndex node, std::string_view key) const {
         std::vector<std::int64_t> digests;
@@ -116,6 +126,7 @@ class OwedReleases {
         kunci::detail::NodeSet nodes;  // see `Lease::unreleased_nodes`
         TimePoint added_at;
         std::uint64_t addition;
+        ReleaseSchedule::Entry* entry;
     };
     using Leases = std::map<std::pair<std::string, std::string>, Owed, ByView>;
 
@@ -139,7 +150,7 @@ class OwedReleases {
     Leases unanswered_;  // a part of those
     std::uint64_t additions_ = 0;
     std::size_t nodes_ = 0;
-    std::list<Lease> new_;
+    ReleaseSchedule::Leases new_;
 };
 
 }  // namespace kunci::protocol

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_findings.hpp>
 #include <kunci/engine/protocol/client/send_window.hpp>
@@ -10,6 +9,7 @@
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/quorum/silent_nodes.hpp>
 #include <kunci/engine/protocol/release/echo_pace.hpp>
+#include <kunci/engine/protocol/release/release_schedule.hpp>
 #include <kunci/impl/traces.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/time.hpp>
@@ -18,8 +18,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <iterator>
-#include <list>
 #include <map>
 #include <optional>
 #include <utility>
@@ -30,10 +28,13 @@ namespace kunci::protocol {
 /// not reply delays no other node. It is driven like a `Lease`, and uses no clock, thread or socket. Not
 /// thread-safe.
 ///
-/// It goes through the leases in passes. A `SendWindow` limits the requests to a single server. With several
-/// servers, `SilentNodes` pauses each one that does not reply.
+/// It looks only at the leases that its `ReleaseSchedule` has due. A `SendWindow` limits the requests to a single
+/// server. With several servers, `SilentNodes` pauses each one that does not reply.
 class ReleaseQueue {
   public:
+    using Leases = ReleaseSchedule::Leases;
+    using Entry = ReleaseSchedule::Entry;
+
     /// The most requests sent in one batch, so that a new lease need not wait behind all the others.
     static constexpr std::size_t max_batch = 512;
     /// Above this many leases, those that remain only on silent nodes are dropped. They lock no client out,
@@ -43,9 +44,7 @@ class ReleaseQueue {
     static constexpr Duration shortest_last_round = std::chrono::milliseconds{50};
 
     ReleaseQueue(std::size_t nodes, Duration operation_timeout)
-        : is_one_server_{nodes == 1},
-          operation_timeout_{operation_timeout},
-          silent_{(std::min)(short_time(), max_pause_of_silent_node)} {
+        : is_one_server_{nodes == 1}, operation_timeout_{operation_timeout}, silent_{pause_of_silent_node()} {
         KUNCI_ASSERT(operation_timeout == background_timeout(operation_timeout));
     }
     ReleaseQueue(const ReleaseQueue&) = delete;
@@ -53,12 +52,16 @@ class ReleaseQueue {
 
     /// Takes in the leases of `OwedReleases::take_new`, and allows another `max_batch` requests. Returns
     /// false if there is no work left.
-    [[nodiscard]] bool begin_batch(std::list<Lease> added, TimePoint now) noexcept {
-        KUNCI_ASSERT(algo::all_of(added, is_releasing));
+    [[nodiscard]] bool begin_batch(Leases added, TimePoint now) noexcept {
         if (added.empty() && (leases_.empty() || last_round_ == Round::done)) return false;
         if (is_stopping() && last_round_ == Round::not_yet) begin_last_round(now);
-        // With several servers new leases go first, because the requests of the older ones were all sent at once.
-        insert(added, is_one_server_ ? leases_.end() : next_);
+        while (!added.empty()) {
+            [[maybe_unused]] const Lease& lease = added.begin()->second;
+            KUNCI_ASSERT(lease.release_has_begun());
+            KUNCI_ASSERT((lease.terms().nodes == 1) == is_one_server_);
+            // With several servers new leases go first, because the requests of the older ones were all sent at once.
+            leases_.take(added, is_one_server_ ? now : first);
+        }
         batch_size_ = 0;
         KUNCI_ASSERT(check_invariants());
         return true;
@@ -81,7 +84,7 @@ class ReleaseQueue {
         KUNCI_ASSERT(check_invariants());
     }
 
-    /// Stops sparing the servers and the callers. For a client that is ending.
+    /// Stops sparing the servers and the callers. For a client that is ending. Call `note_failover` next.
     void hurry() { is_hurried_ = true; }
     /// When a reply has last freed a lock, or has shown that it is free.
     [[nodiscard]] TimePoint freed_at() const { return freed_at_; }
@@ -89,70 +92,62 @@ class ReleaseQueue {
     /// Makes all unanswered releases due. Their locks would otherwise stay taken on the new master for the rest
     /// of a pause.
     void note_failover(TimePoint now) {
-        for (Lease& lease : leases_) lease.retry_release(now);
+        for_each_due((TimePoint::max)(), now, [&](Lease& lease) { lease.retry_release(now); });
         KUNCI_ASSERT(check_invariants());
     }
 
-    /// Sends the unanswered releases of some keys next. `nodes` have just replied to the callers that want them.
-    void put_first(const auto& is_wanted, kunci::detail::NodeSet nodes, TimePoint now) {
-        std::list<Lease> wanted;
-        for (auto behind = leases_.begin(); behind != leases_.end();) {
-            const auto each = behind++;
-            if (!each->unreleased_nodes().meets(nodes) || !is_wanted(each->key().view())) continue;
-            each->retry_release(now);
-            if (next_ == each) next_ = behind;
-            wanted.splice(wanted.end(), leases_, each);
+    /// Sends the unanswered releases of a lease next. `nodes` have just replied to a caller that wants its key.
+    void put_first(Entry& entry, kunci::detail::NodeSet nodes, TimePoint now) {
+        for (NodeIndex node = 0; node < entry.second.terms().nodes; ++node) {
+            if (nodes.has(node)) note_answer(node, now);
         }
-        insert(wanted, next_);
-        for (NodeIndex node = 0; node < kunci::detail::NodeSet::capacity; ++node) {
-            if (nodes.has(node)) silent_.note_answer(node, now);
-        }
+        entry.second.retry_release(now);
+        leases_.reschedule(entry, first);
         KUNCI_ASSERT(check_invariants());
     }
 
     /// Call when there is nothing to send and no request in flight. Returns when to begin the next batch;
     /// empty: at once.
-    [[nodiscard]] std::optional<TimePoint> rest(TimePoint now) {
+    [[nodiscard]] std::optional<TimePoint> rest() {
         if (is_stopping()) last_round_ = Round::done;
         KUNCI_ASSERT(check_invariants());
         if (is_stopping() || leases_.empty()) return std::nullopt;
-        return wake_at(now);
+        return wake_at();
     }
 
+    [[nodiscard]] bool has_finished() const { return !finished_.empty(); }
     /// Returns the leases that have left the queue since the last call.
-    [[nodiscard]] std::list<Lease> take_finished() noexcept { return std::exchange(finished_, {}); }
+    [[nodiscard]] Leases take_finished() noexcept { return std::exchange(finished_, {}); }
 
     /// Whether the work is worth keeping a process alive. Echoes are not, nor are keys that lock nobody out.
-    [[nodiscard]] bool is_urgent() const { return is_stopping() || algo::any_of(leases_, blocks_others); }
+    [[nodiscard]] bool is_urgent() const { return is_stopping() || leases_.any_blocks_others(); }
 
     /// Drops all leases, so that their keys expire.
     void clear() noexcept {
         in_flight_.clear();
         leases_.clear();
-        next_ = leases_.begin();
         KUNCI_ASSERT(check_invariants());
     }
 
     // ---- requests and outcomes -------------------------------------------------------------------------
 
     [[nodiscard]] std::optional<Request> next_request(TimePoint now) {
-        if (next_ == leases_.begin()) echoes_are_due_ = is_stopping() || now >= echoes_.pauses_until();
-        if (now >= ends_at()) next_ = leases_.end();
-        const kunci::detail::NodeSet busy = paused(now);
-        for (; next_ != leases_.end(); ++next_) {
-            if (batch_size_ == max_batch || is_window_full()) return std::nullopt;
-            const bool is_echo = next_->only_echoes();
-            if (is_echo && !echoes_are_due_) continue;
-            auto request = next_->next_request(now, busy, last_id_ + 1);
-            if (!request) continue;
-            in_flight_.emplace(++last_id_, Release{&*next_, now, is_echo});
-            silent_.note_request(request->node, now);
-            ++batch_size_;
-            KUNCI_ASSERT(check_invariants());
-            return request;
+        while (now < ends_at() && batch_size_ < max_batch && !is_window_full()) {
+            Entry* const entry = leases_.first_due(now, echoes_from());
+            if (entry == nullptr) break;
+            if (is_excess(*entry)) {
+                finish(*entry);
+            } else if (auto request = entry->second.next_request(now, paused(now), last_id_ + 1)) {
+                in_flight_.emplace(++last_id_, Release{entry, now, entry->first.only_echoes});
+                silent_.note_request(request->node, now);
+                ++batch_size_;
+                KUNCI_ASSERT(check_invariants());
+                return request;  // the lease stays first, for its other nodes
+            } else {
+                KUNCI_ASSERT(due_at(entry->second, now) > now || entry->second.phase() == LeasePhase::over);
+                schedule(*entry, now);
+            }
         }
-        drop_finished();
-        next_ = leases_.begin();
         KUNCI_ASSERT(check_invariants());
         return std::nullopt;
     }
@@ -167,7 +162,7 @@ class ReleaseQueue {
     [[nodiscard]] Progress on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome,
                                       TimePoint now) {
         if (outcome.has_reply()) {
-            silent_.note_answer(node, now);
+            note_answer(node, now);
             heard_at_ = now;
         }
         const auto found = in_flight_.find(id);
@@ -175,10 +170,11 @@ class ReleaseQueue {
         const Release sent = found->second;
         note_pace(node, sent, outcome.has_reply(), now);
         in_flight_.erase(found);
-        Lease& lease = *sent.lease;
+        Lease& lease = sent.entry->second;
         const bool had_answer = lease.only_echoes();
         const bool has_blocked = blocks_others(lease);
         const Verdict* verdict = lease.on_outcome(node, id, outcome, now);
+        schedule(*sent.entry, now);
         if (has_blocked && outcome.has_reply() && !blocks_others(lease)) freed_at_ = now;
         // The lock may be free even if the first reply found no key: an earlier command that got no reply may
         // have released it.
@@ -190,34 +186,27 @@ class ReleaseQueue {
         return {&lease, may_be_free, verdict != nullptr && !verdict->is_definite()};
     }
 
-    [[nodiscard]] TimePoint wake_at(TimePoint now) const {
-        if (is_window_full()) return ends_at();                   // wait for an outcome first
-        if (next_ != leases_.begin()) return (TimePoint::min)();  // the pass has more leases to send
-        TimePoint wake = ends_at();
-        const kunci::detail::NodeSet busy = paused(now);
-        const TimePoint end_of_pause = silent_.next_request_at(now);
-        for (const Lease& lease : leases_) {
-            TimePoint due = lease.wake_at(busy);
-            if (end_of_pause < due) due = (std::max)(end_of_pause, lease.wake_at());
-            wake = (std::min)(wake, lease.only_echoes() ? (std::max)(due, echoes_.pauses_until()) : due);
-        }
-        return wake;
+    [[nodiscard]] TimePoint wake_at() const {
+        if (is_window_full()) return ends_at();  // wait for an outcome first
+        return (std::min)(ends_at(), leases_.due_at(echoes_from()));
     }
 
     [[nodiscard]] bool awaits_outcomes(TimePoint now) const { return !leases_.empty() && now < ends_at(); }
 
     void forget_requests() {
-        for (Lease& lease : leases_) lease.forget_requests();
+        for (const auto& [id, sent] : in_flight_) sent.entry->second.forget_requests();
         in_flight_.clear();
         KUNCI_ASSERT(check_invariants());
     }
 
   private:
     static constexpr Duration max_pause_of_silent_node = std::chrono::milliseconds{100};
+    /// The due time of a lease that goes before all others.
+    static constexpr TimePoint first = (TimePoint::min)();
 
     /// A request in flight.
     struct Release {
-        Lease* lease;
+        Entry* entry;
         TimePoint sent_at;
         bool is_echo;
     };
@@ -227,28 +216,63 @@ class ReleaseQueue {
     /// The limit of a pause, and of the delay that callers suffer. Even sixteen of them take only one timeout.
     [[nodiscard]] Duration short_time() const { return operation_timeout_ / 16; }
 
+    [[nodiscard]] Duration pause_of_silent_node() const {
+        return (std::min)(short_time(), max_pause_of_silent_node);
+    }
+
     [[nodiscard]] bool is_stopping() const { return stop_by_ != (TimePoint::max)(); }
-
-    [[nodiscard]] static bool is_releasing(const Lease& lease) { return lease.release_has_begun(); }
-
-    [[nodiscard]] static bool blocks_others(const Lease& lease) {
-        return !lease.only_echoes() && lease.may_lock_others_out();
+    [[nodiscard]] TimePoint echoes_from() const {
+        return is_stopping() ? (TimePoint::min)() : echoes_.pauses_until();
     }
 
     void begin_last_round(TimePoint now) {
-        for (Lease& lease : leases_) {
+        for_each_due((TimePoint::max)(), now, [&](Lease& lease) {
             const TimePoint end = saturating_add(now, lease.terms().destructor_timeout());
             lease.release_at_last(now, (std::min)(stop_by_, end));
-        }
+        });
         last_round_ = Round::started;
-        next_ = leases_.begin();
     }
 
-    void insert(std::list<Lease>& added, std::list<Lease>::iterator place) noexcept {
-        if (added.empty()) return;
-        const auto first_new = added.begin();
-        leases_.splice(place, added);
-        if (next_ == place) next_ = first_new;
+    /// A request to a paused node is due when a pause ends.
+    [[nodiscard]] TimePoint due_at(const Lease& lease, TimePoint now) const {
+        return (std::min)(lease.wake_at(paused(now)),
+                          (std::max)(lease.wake_at(), silent_.next_request_at(now)));
+    }
+
+    void schedule(Entry& entry, TimePoint now) noexcept {
+        if (entry.second.phase() == LeasePhase::over) return finish(entry);
+        leases_.reschedule(entry, due_at(entry.second, now));
+    }
+
+    /// Calls `change` for each lease that is due by `time`, and schedules it anew.
+    void for_each_due(TimePoint time, TimePoint now, const auto& change) noexcept {
+        Leases due;
+        while (Entry* entry = leases_.first_due(time, first)) leases_.move_to(due, *entry);
+        while (!due.empty()) {
+            Entry& entry = leases_.take(due, first);
+            change(entry.second);
+            schedule(entry, now);
+        }
+    }
+
+    void finish(Entry& entry) noexcept {
+        if (entry.second.has_requests())
+            std::erase_if(in_flight_, [&](const auto& item) { return item.second.entry == &entry; });
+        entry.second.forget_requests();
+        leases_.move_to(finished_, entry);
+    }
+
+    /// See `most_for_silent_nodes`. Such leases are due together when a pause ends, so the oldest ones are dropped.
+    [[nodiscard]] bool is_excess(const Entry& entry) const {
+        return leases_.size() > most_for_silent_nodes && entry.first.due != first &&
+               entry.second.remains_only_on(silent_.all());
+    }
+
+    /// A reply ends the pause of its node, so the leases that await the end of that pause are due sooner.
+    void note_answer(NodeIndex node, TimePoint now) {
+        const bool was_paused = paused(now).has(node);
+        silent_.note_answer(node, now);
+        if (was_paused) for_each_due(saturating_add(now, pause_of_silent_node()), now, [](Lease&) {});
     }
 
     /// Returns the nodes that get no request now. A single server is never paused, because it delays no
@@ -276,39 +300,18 @@ class ReleaseQueue {
         if (sent.is_echo) echoes_.note_echo(sent.sent_at, now);
     }
 
-    void drop_finished() {
-        for (auto behind = leases_.end(); behind != leases_.begin();) {  // the oldest batch first
-            const auto each = std::prev(behind);
-            const bool may_be_dropped =
-                leases_.size() > most_for_silent_nodes && each->remains_only_on(silent_.all());
-            if (each->phase() == LeasePhase::over || may_be_dropped) {
-                each->forget_requests();
-                finished_.splice(finished_.end(), leases_, each);
-            } else {
-                behind = each;
-            }
-        }
-        if (finished_.empty()) return;
-        std::erase_if(in_flight_, [](const auto& item) { return !item.second.lease->has_requests(); });
-    }
-
     /// When to stop, even if work is left.
     [[nodiscard]] TimePoint ends_at() const {
-        const auto locks_out = [](const Lease& each) { return each.may_lock_others_out(); };
-        if (!is_stopping() || algo::any_of(leases_, locks_out)) return stop_by_;
+        if (!is_stopping() || leases_.any_blocks_others()) return stop_by_;
         return (std::min)(stop_by_, saturating_add(heard_at_, shortest_last_round));
     }
 
-    /// The queue may be long, so this looks only at the next lease and at the newest request. Each gets its turn.
+    /// Many requests may be in flight, so this looks only at the newest. Each gets its turn.
     [[nodiscard]] bool check_invariants() const {
-        if (next_ != leases_.end()) {
-            KUNCI_ASSERT(next_->release_has_begun());
-            KUNCI_ASSERT((next_->terms().nodes == 1) == is_one_server_);
-        }
         if (!in_flight_.empty()) {
-            KUNCI_ASSERT(!leases_.empty());
-            KUNCI_ASSERT(in_flight_.size() <= leases_.size() * leases_.front().terms().nodes);
-            KUNCI_ASSERT(in_flight_.rbegin()->second.lease->has_requests());
+            [[maybe_unused]] const Lease& lease = in_flight_.rbegin()->second.entry->second;
+            KUNCI_ASSERT(in_flight_.size() <= leases_.size() * lease.terms().nodes);
+            KUNCI_ASSERT(lease.has_requests());
             KUNCI_ASSERT(in_flight_.rbegin()->first <= last_id_);
         }
         KUNCI_ASSERT(batch_size_ <= max_batch);
@@ -319,9 +322,8 @@ class ReleaseQueue {
     const bool is_one_server_;
     const Duration operation_timeout_;
     // Invariant: each has begun its release, and has one node exactly if is_one_server_.
-    std::list<Lease> leases_;
-    std::list<Lease>::iterator next_ = leases_.begin();  // the next lease of this pass
-    std::list<Lease> finished_;
+    ReleaseSchedule leases_;
+    Leases finished_;
     // By request id. Invariant: each is awaited by one of leases_, which has at most one for each node.
     std::map<std::uint64_t, Release> in_flight_;
     // Invariant: no request in flight has a greater id, so the next one is new.
@@ -331,7 +333,6 @@ class ReleaseQueue {
     SilentNodes silent_;
     SendWindow window_{short_time()};
     EchoPace echoes_{short_time()};
-    bool echoes_are_due_ = false;  // in this pass
     TimePoint stop_by_ = (TimePoint::max)();
     TimePoint heard_at_ = (TimePoint::min)();  // the last reply, or the stop if that is later
     // Invariant: begins only after `stop`.

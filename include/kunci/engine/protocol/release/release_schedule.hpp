@@ -1,0 +1,104 @@
+#pragma once
+
+#include <kunci/detail/assert.hpp>
+#include <kunci/engine/protocol/lease.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <tuple>
+#include <utility>
+
+namespace kunci::protocol {
+
+/// Whether `lease` has an unanswered release, and keys that may keep the lock from other clients.
+[[nodiscard]] inline bool blocks_others(const Lease& lease) {
+    return !lease.only_echoes() && lease.may_lock_others_out();
+}
+
+/// The leases of a `ReleaseQueue`, in the order in which they are due. Echoes have an order of their own, because they
+/// are paced. It never allocates, and a lease keeps its address. Not thread-safe.
+class ReleaseSchedule {
+  public:
+    struct Position {
+        std::uint64_t number;  ///< Unique. Of two leases that are due together, the lower number goes first.
+        TimePoint due = (TimePoint::min)();
+        // What the lease said when it was last scheduled:
+        bool only_echoes = false;
+        bool blocks_others = false;
+
+        friend bool operator<(const Position& a, const Position& b) {
+            return std::tie(a.only_echoes, a.due, a.number) < std::tie(b.only_echoes, b.due, b.number);
+        }
+    };
+    using Leases = std::map<Position, Lease>;
+    using Entry = Leases::value_type;
+
+    [[nodiscard]] bool empty() const { return leases_.empty(); }
+    [[nodiscard]] std::size_t size() const { return leases_.size(); }
+    [[nodiscard]] bool any_blocks_others() const { return blocking_ != 0; }
+
+    /// Takes the first lease out of `from`.
+    Entry& take(Leases& from, TimePoint due) noexcept {
+        KUNCI_ASSERT(!from.empty());
+        const Position position = position_of(*from.begin(), due);
+        return insert(from.extract(from.begin()), position);
+    }
+
+    /// Call after each change of the lease.
+    void reschedule(Entry& entry, TimePoint due) noexcept {
+        const Position position = position_of(entry, due);
+        insert(extract(entry), position);
+    }
+
+    void move_to(Leases& to, Entry& entry) noexcept { to.insert(extract(entry)); }
+
+    void clear() noexcept {
+        leases_.clear();
+        blocking_ = 0;
+    }
+
+    /// Returns null if no lease is due at `now`. Echoes go last, and not before `echoes_from`.
+    [[nodiscard]] Entry* first_due(TimePoint now, TimePoint echoes_from) {
+        const auto first = leases_.begin();
+        if (first != leases_.end() && !first->first.only_echoes && first->first.due <= now) return &*first;
+        const auto echo = leases_.lower_bound(before_echoes());
+        return echo != leases_.end() && (std::max)(echo->first.due, echoes_from) <= now ? &*echo : nullptr;
+    }
+
+    /// The earliest time at which `first_due` returns a lease.
+    [[nodiscard]] TimePoint due_at(TimePoint echoes_from) const {
+        const auto echo = leases_.lower_bound(before_echoes());
+        const TimePoint of_release =
+            echo != leases_.begin() ? leases_.begin()->first.due : (TimePoint::max)();
+        if (echo == leases_.end()) return of_release;
+        return (std::min)(of_release, (std::max)(echo->first.due, echoes_from));
+    }
+
+  private:
+    [[nodiscard]] static Position before_echoes() { return {.number = 0, .only_echoes = true}; }
+    [[nodiscard]] static Position position_of(const Entry& entry, TimePoint due) {
+        return {entry.first.number, due, entry.second.only_echoes(), blocks_others(entry.second)};
+    }
+
+    Entry& insert(Leases::node_type node, const Position& position) noexcept {
+        KUNCI_ASSERT(!leases_.contains(position));
+        if (position.blocks_others) ++blocking_;
+        node.key() = position;
+        return *leases_.insert(leases_.end(), std::move(node));
+    }
+
+    [[nodiscard]] Leases::node_type extract(const Entry& entry) noexcept {
+        const auto found = leases_.find(entry.first);
+        KUNCI_ASSERT(found != leases_.end());
+        if (entry.first.blocks_others) --blocking_;
+        return leases_.extract(found);
+    }
+
+    Leases leases_;
+    std::size_t blocking_ = 0;  // the number of positions with `blocks_others`
+};
+
+}  // namespace kunci::protocol
