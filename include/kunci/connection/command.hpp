@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/late_reply.hpp>
 #include <kunci/detail/small_bytes.hpp>
 
 #include <array>
@@ -10,6 +11,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <memory>
 #include <string_view>
 #include <system_error>
 #include <utility>
@@ -114,6 +116,16 @@ class Command {
     void offer_digest(const std::string_view* digest) noexcept { digest_ = digest; }
     /// \private
     [[nodiscard]] const std::string_view* offered_digest() const noexcept { return digest_; }
+
+    /// \private
+    /// kunci's own connections pass the reply to `late_reply`, even if no caller waits for it. It may be null.
+    void set_late_reply(std::shared_ptr<detail::LateReply> late_reply) noexcept {
+        late_reply_ = std::move(late_reply);
+    }
+    /// \private
+    [[nodiscard]] const std::shared_ptr<detail::LateReply>& late_reply() const noexcept {
+        return late_reply_;
+    }
 
     /// Returns the number of arguments, including the name.
     [[nodiscard]] std::size_t size() const noexcept { return count_; }
@@ -253,6 +265,7 @@ class Command {
     std::size_t routing_ = no_routing;
     GrantTest grant_test_ = nullptr;
     const std::string_view* digest_ = nullptr;
+    std::shared_ptr<detail::LateReply> late_reply_;
     bool urgent_ = false;
     bool needs_script_ = false;
 };

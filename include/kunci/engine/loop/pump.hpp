@@ -4,6 +4,7 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/late_reply.hpp>
 #include <kunci/engine/interface/transport.hpp>
 #include <kunci/engine/loop/lanes.hpp>
 #include <kunci/engine/loop/runner.hpp>
@@ -41,14 +42,15 @@ class Commands {
     using Calls = Transport::Calls;
 
     struct Sent : protocol::Admission::Sent {
-        LoopPump* pump;
+        LoopPump* pump;    // null once it has forgotten the command
         std::uint64_t id;  // as its machine knows it
+        std::shared_ptr<LateReply> late_reply;
     };
 
     const Clock& clock_;
     Transport& transport_;
     std::unique_ptr<Calls> calls_;  // opened for the first command, because a process may fork before that
-    std::map<std::uint64_t, Sent> sent_;  // by number; a forgotten command is not here
+    std::map<std::uint64_t, Sent> sent_;  // by number
     std::uint64_t last_number_ = 0;
 };
 
@@ -66,7 +68,7 @@ class LoopPump final : public tasks::Pump {
 
     void send_single(const Single& single, tasks::SingleOutcome& outcome) override {
         deliver_to(outcome);
-        submit({{single.node, single.sent_at, single.deadline}, this, 0}, single.command);
+        submit({{single.node, single.sent_at, single.deadline}, this, 0, nullptr}, single.command);
     }
 
     void withdraw(protocol::NodeIndex /*node*/, std::uint64_t id) override {
@@ -79,13 +81,10 @@ class LoopPump final : public tasks::Pump {
 
     void forget() noexcept override {
         if (!has_requests()) return;
-        for (auto each = commands_.sent_.lower_bound(first_number_); has_requests();) {
-            if (each->second.pump != this) {
-                ++each;
-            } else {
-                each = commands_.sent_.erase(each);
-                note_ended();
-            }
+        for (auto each = commands_.sent_.lower_bound(first_number_); has_requests(); ++each) {
+            if (each->second.pump != this) continue;
+            each->second.pump = nullptr;
+            note_ended();
         }
     }
 
@@ -102,7 +101,8 @@ class LoopPump final : public tasks::Pump {
     using Calls = Commands::Calls;
 
     void send(protocol::Request&& request, TimePoint now) override {
-        submit({{request.node, now, request.deadline}, this, request.id}, request.command);
+        submit({{request.node, now, request.deadline}, this, request.id, request.command.late_reply()},
+               request.command);
     }
 
     void submit(const Commands::Sent& sent, const Command& command) {
@@ -151,8 +151,10 @@ inline void Commands::deliver_ready() {
     while (const std::optional<Completion> next = calls_->next((Deadline::min)())) {
         const auto found = sent_.find(Calls::id_of(next->tag));
         if (found == sent_.end()) continue;
-        const Sent sent = found->second;
+        const Sent sent = std::move(found->second);
         sent_.erase(found);
+        if (sent.late_reply && next->outcome.has_reply()) sent.late_reply->note(next->outcome.reply());
+        if (sent.pump == nullptr) continue;
         const TimePoint now = clock_.now();
         lanes.admission.note(sent, next->outcome, lanes.awaiting(), now);
         sent.pump->receive(sent, next->outcome, now);

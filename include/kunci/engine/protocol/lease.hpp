@@ -383,8 +383,12 @@ class Lease {
     /// The `KeyRecord`s of all nodes, packed for a `LockToken`. A request in flight counts as unanswered.
     [[nodiscard]] kunci::detail::Traces traces() const {
         kunci::detail::Traces traces{.nodes_id = terms_.nodes_id, .ttl = terms_.key_ttl()};
-        for (std::size_t i = 0; i < nodes_.size(); ++i)
+        for (std::size_t i = 0; i < nodes_.size(); ++i) {
             nodes_[i].key_without_answer().leave_traces(traces, i);
+            if (!nodes_[i].late_reply) continue;
+            traces.late_replies.resize(nodes_.size());
+            traces.late_replies[i] = nodes_[i].late_reply;
+        }
         vote().add_certainty(traces, nodes_);
         return traces;
     }
@@ -427,6 +431,7 @@ class Lease {
             KeyRecord& key = nodes_[i].key;
             key = KeyRecord{token.traces, i, token.release_in_doubt};
             nodes_[i].had_it_last = now < token.valid_until && key.is(KeyRecord::KeyState::ours);
+            if (!token.traces.late_replies.empty()) nodes_[i].late_reply = token.traces.late_replies[i];
         }
     }
 
@@ -439,14 +444,16 @@ class Lease {
         for (auto& node : nodes_) node.reopen((TimePoint::min)());
     }
 
-    /// `again`: continues an earlier release, only on the nodes that still need it.
+    /// `again`: continues an earlier release, only on the nodes that still need it. Nor does a refused try ask the nodes
+    /// that have refused it.
     void start_release(TimePoint now, TimePoint deadline, bool persistent, bool again) {
         vote().begin(std::exchange(phase_, Phase::releasing));
         release_state_ = Release::pending;
         release_.set_end(deadline, persistent);
         if (persistent) terms_.operation_timeout = background_timeout(terms_.operation_timeout);
+        const bool skips_clean_nodes = again || try_state_ == Try::refused;
         for (auto& node : nodes_) {
-            if (!again || !node.is_clean()) ReleasePlan::start(node, now);
+            if (!(skips_clean_nodes && node.is_clean())) ReleasePlan::start(node, now);
         }
         settle_release(now);
     }
@@ -464,6 +471,7 @@ class Lease {
                                        make,
                                        request_deadline(now),
                                        try_.is_last && phase_ == Phase::acquiring && verb != Verb::probe};
+        if (quorum_) node.expect_late_reply(verb, request->command);
         if (verb == Verb::release) node.key.give_up_certainty();
         if (verb != Verb::probe) node.key.note_sent();
         node.due.reset();
@@ -484,6 +492,7 @@ class Lease {
         }
         node.exchange.came_from(index);
         node.note_doubt();
+        node.review_late_reply();
         if (falls_back(node, has_named_queue(index), now)) return nullptr;
         const bool is_probe = node.exchange.verb() == Verb::probe;
         if (is_probe || !node.exchange.said(Verdict::Answer::yes)) verbs_.note(index, node.exchange);

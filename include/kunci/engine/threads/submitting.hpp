@@ -168,6 +168,8 @@ class Submitting {
             while (!entry.empty()) {
                 const Job& job = *entry.front().job.front();
                 Outcome outcome = threads::execute(*node_, 0, job.command, job.deadline, nullptr, &stop);
+                if (job.command.late_reply() && outcome.has_reply())
+                    job.command.late_reply()->note(outcome.reply());
                 // Advance first, so that the receiver of the outcome finds the connection free for its next
                 // command.
                 std::list<QueueEntry> following = next();

@@ -63,7 +63,7 @@ class Exchange {
     void came_from(std::size_t node) { verdict_.node = node; }
 
     [[nodiscard]] Verb verb() const { return verb_; }
-    [[nodiscard]] bool is_acquire() const { return verb_ == Verb::set || verb_ == Verb::claim; }
+    [[nodiscard]] bool is_acquire() const { return protocol::is_acquire(verb_); }
     /// Whether to send the next script by digest or as text.
     [[nodiscard]] scripts::Form form() const { return form_; }
     [[nodiscard]] TimePoint sent_at() const { return sent_at_; }

@@ -53,7 +53,7 @@ class KeyRecord {
             refresh_pending_ = true;
         } else if (verb == Verb::release) {
             release_pending_ = true;
-        } else if (verb == Verb::set || verb == Verb::claim) {
+        } else if (is_acquire(verb)) {
             ++acquires_pending_;
         }
     }
@@ -67,6 +67,9 @@ class KeyRecord {
             give_up_certainty();
         }
     }
+
+    /// Records that no unanswered acquire can still be executed, or has left a key that this record does not know.
+    void settle_all_acquires() { acquires_pending_ = 0; }
 
     void note_refresh(const Verdict& verdict) {
         if (verdict.answer == Verdict::Answer::yes) {

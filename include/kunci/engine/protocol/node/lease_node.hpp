@@ -1,6 +1,8 @@
 #pragma once
 
+#include <kunci/connection/command.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/late_reply.hpp>
 #include <kunci/engine/protocol/node/exchange.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
@@ -11,6 +13,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -97,6 +100,10 @@ struct LeaseNode {
     std::optional<TimePoint> missed_at;  ///< The key was found missing, and the cause is not known yet.
     /// At the latest. `min()`: the acquire has made the key, or a quorum has confirmed the lock since it came.
     TimePoint has_key_since = (TimePoint::min)();
+    // A quorum goes on without a far node. These two tell what has become of the acquire there, and so save its echoes:
+    /// That of the last acquire. Invariant: null if an earlier acquire is pending too.
+    std::shared_ptr<const kunci::detail::LateReply> late_reply;
+    bool follows_late_grant = false;  ///< It had a grant before the last request was sent.
 
     /// Forgets the last round. A refusal of the queue stays, or each round would ask for it again.
     void reset() {
@@ -159,6 +166,26 @@ struct LeaseNode {
     void forget_request() {
         key = key_without_answer();
         exchange.forget();
+    }
+
+    /// Call with each outcome, after `note_doubt`. A late grant is not enough: a request that was sent before it may have
+    /// overtaken the acquire, so only the reply to a later request shows whether the key is there.
+    void review_late_reply() {
+        if (!late_reply) return;
+        const bool is_refused = late_reply->result() == kunci::detail::LateReply::Result::refused;
+        if (is_refused || (follows_late_grant && exchange.is_definite())) key.settle_all_acquires();
+        if (!key.acquire_pending()) late_reply = nullptr;
+    }
+
+    /// Call before each request of a Redlock is sent. Changes nothing if it throws.
+    void expect_late_reply(Verb verb, Command& command) {
+        using kunci::detail::LateReply;
+        if (is_acquire(verb)) {
+            auto made = key.acquire_pending() ? nullptr : std::make_shared<LateReply>(&interpret_late_reply);
+            late_reply = made;
+            command.set_late_reply(std::move(made));
+        }
+        follows_late_grant = late_reply && late_reply->result() == LateReply::Result::granted;
     }
 
     /// Whether `key` and `due` are all the state that must be kept.

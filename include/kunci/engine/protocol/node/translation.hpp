@@ -54,6 +54,7 @@ namespace kunci::protocol {
     for (std::size_t i = 4; i < command.size(); ++i) by_text.add(arguments[i]);
     if (command.is_urgent()) by_text.make_urgent();
     if (command.needs_script()) by_text.insist_on_script();
+    by_text.set_late_reply(command.late_reply());
     return by_text;
 }
 

@@ -147,6 +147,7 @@ class Dispatcher {
                     return fail_pipeline(pipeline, refusal, lock);
                 }
                 sessions.note_reply(pipeline, reply);
+                pipeline.fill_late_reply(reply);
                 if (replicas_ != 0) {
                     deliver_if_acknowledged(pipeline, std::move(reply), lock);
                 } else if (PendingCall* call = pipeline.take_first()) {

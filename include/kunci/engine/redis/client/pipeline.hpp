@@ -4,6 +4,7 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/late_reply.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/os/tcp.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
@@ -139,6 +140,12 @@ class Pipeline {
         for (std::size_t i = answered_; i < pending_.size(); ++i) {
             if (pending_[i].call != nullptr && pending_[i].call->notify(lock)) return;
         }
+    }
+
+    /// Call with the reply to the oldest command in flight, whether or not a caller waits for it.
+    void fill_late_reply(const Reply& reply) const noexcept {
+        KUNCI_ASSERT(in_flight() != 0);
+        if (const auto& late_reply = pending_[answered_].late_reply) late_reply->note(reply);
     }
 
     /// Removes the oldest command in flight. Returns its call, or null if no caller waits for the reply.
@@ -375,6 +382,7 @@ class Pipeline {
     struct PendingReply {
         PendingCall* call;        // null if no caller waits for the reply
         std::uint64_t begins_at;  // the command's offset among all bytes ever added
+        std::shared_ptr<LateReply> late_reply;
     };
 
     /// A send buffer with a larger capacity is freed once it has been sent.
@@ -502,7 +510,7 @@ class Pipeline {
             if (earlier == nullptr || earlier->command().offered_digest() != by_text.offered_digest())
                 continue;
             const auto arguments = by_text.arguments();
-            Command by_digest{"EVALSHA"};
+            Command by_digest{"EVALSHA"};  // without a `LateReply`, because the call goes on after a NOSCRIPT
             by_digest.add(*by_text.offered_digest());
             for (std::size_t each = 2; each < by_text.size(); ++each) by_digest.add(arguments[each]);
             return append(by_digest, &call);
@@ -512,7 +520,7 @@ class Pipeline {
 
     void append(const Command& command, PendingCall* call) {
         const std::string_view wire = command.wire();
-        pending_.push_back({call, accepted_});
+        pending_.push_back({call, accepted_, command.late_reply()});
         try {
             fresh_ += wire;
         } catch (const std::bad_alloc&) {
