@@ -138,8 +138,10 @@ class Caller {
         split_pause_ =
             split_votes_.note(lease_.vote_was_split(), time_for_step(), policy_.retry_interval, jitter_);
         end_attempt();
-        // The key may be ours. It would refuse every other token.
-        if (found() == LeaseTry::failed && !lease_.tries_in_rounds() && lease_.may_hold_a_key())
+        // The key may be ours. It would refuse every other token. A Redlock takes a new token for each round, but not
+        // while it backs off: each round would leave a release, which is repeated every second.
+        const bool keeps_token = !lease_.tries_in_rounds() || backs_off();
+        if (found() == LeaseTry::failed && keeps_token && lease_.may_hold_a_key())
             try_again(end_of_rest(policy_.retry_interval));
     }
 
