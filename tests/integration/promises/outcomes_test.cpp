@@ -66,9 +66,8 @@ TEST_P(Outcomes, a_release_that_failed_can_be_repeated) {
         EXPECT_THROW(locks.release(token), ConnectionError);
         EXPECT_FALSE(guard.held()) << "it has asked for the end";
     }
-    // A Redlock may have released a part in the background by now, and then finds the lock over.
-    EXPECT_TRUE(guard.release() || is_redlock());
-    EXPECT_TRUE(locks.release(token) || is_redlock());
+    EXPECT_TRUE(guard.release());
+    EXPECT_TRUE(locks.release(token));
     EXPECT_FALSE(servers_.is_taken("k") || servers_.is_taken("by-hand"));
     EXPECT_TRUE(servers_.become_empty(in_the_end));
     EXPECT_TRUE(observer_.await(Kind::release_failed));

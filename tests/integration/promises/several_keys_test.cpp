@@ -174,8 +174,7 @@ TEST_P(SeveralKeys, are_all_tried_by_a_release_that_fails_and_may_be_repeated) {
     EXPECT_FALSE(all.held());
     EXPECT_FALSE(servers_.is_taken("a") || servers_.is_taken("c"));
     std::error_code error;
-    // On a Redlock, the background may have repeated the release first.
-    EXPECT_TRUE(all.release(error) || is_redlock());
+    EXPECT_TRUE(all.release(error));
     EXPECT_FALSE(error) << error.message();
     EXPECT_FALSE(servers_.is_taken("b"));
 }
@@ -333,7 +332,7 @@ TEST_P(KeysInBatches, are_all_tried_by_a_release_that_fails_and_may_be_repeated)
     EXPECT_THROW(all.release(), Error);
     servers_.command({"ACL", "SETUSER", "default", "allkeys"});
     EXPECT_LE(taken(), 1U);
-    EXPECT_TRUE(all.release() || is_redlock());
+    EXPECT_TRUE(all.release());
     EXPECT_EQ(taken(), 0U);
 }
 

@@ -162,6 +162,14 @@ class Lease {
         KUNCI_ASSERT(check_invariants());
     }
 
+    /// Makes a copy for the background forget the nodes that are left to the holder.
+    void forget_keys_left_to(HolderIs holder) {
+        for (LeaseNode& node : nodes_) {
+            if (is_left_to(holder, node)) node.reset();
+        }
+        KUNCI_ASSERT(check_invariants());
+    }
+
     /// Makes a release free the lock at once, regardless of `hold_at_least`. For a lock that was lost, or
     /// that the caller never got.
     void give_up_least_hold() { release_.keep_taken_until((TimePoint::min)()); }
@@ -361,8 +369,14 @@ class Lease {
         if (holder != HolderIs::there && release_state_ == Release::unknown) return true;
         const bool holder_will_release = holder == HolderIs::there && !release_is_certain();
         return algo::any_of(nodes_, [&](const LeaseNode& node) {
-            return node.key_without_answer().is_owed_a_release(holder_will_release);
+            return !is_left_to(holder, node) &&
+                   node.key_without_answer().is_owed_a_release(holder_will_release);
         });
+    }
+
+    /// Whether the background must leave some keys alone. See `is_left_to`.
+    [[nodiscard]] bool leaves_keys_to(HolderIs holder) const {
+        return algo::any_of(nodes_, [&](const LeaseNode& node) { return is_left_to(holder, node); });
     }
 
     /// Whether everything left is on `nodes`, and cannot lock other clients out.
@@ -422,6 +436,13 @@ class Lease {
             if ((nodes_[i].*is_so)()) found.add(i);
         }
         return found;
+    }
+
+    /// A holder may repeat a release that has failed. Where that release has certainly removed nothing, only the key can
+    /// tell the holder whether the lock is still its own. A release in the background would look like a loss.
+    [[nodiscard]] bool is_left_to(HolderIs holder, const LeaseNode& node) const {
+        return holder == HolderIs::there && release_state_ == Release::unknown && node.had_it_last &&
+               node.has_key() && !node.key_without_answer().release_pending();
     }
 
     // ---- transitions ----------------------------------------------------------------------------------

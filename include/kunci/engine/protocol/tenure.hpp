@@ -29,7 +29,7 @@ namespace kunci::protocol {
 /// - running the release (`begin_release`);
 /// - notifying the holder of a loss, once (`take_loss`);
 /// - notifying the observer of any other end, once (`take_end`);
-/// - releasing in the background what no caller waits for, once (`take_remains`).
+/// - releasing in the background what no caller waits for (`take_remains`).
 ///
 /// A lease on one node is kept in compact form, for as long as all goes well. `next_request`, `begin_release` and
 /// `take_remains` may have to allocate for the full `Lease`. Without memory they throw `std::bad_alloc`, and
@@ -273,15 +273,16 @@ class Tenure {
         const bool is_left_to_holder = state_ == State::ended || grant_.name.lock_delay() > Duration::zero();
         const bool was_released = lease_ && lease_->phase() == LeasePhase::over;
         if (is_left_to_holder && !abandoned_ && !was_released) return false;
-        return owes_a_release(abandoned_ ? HolderIs::gone : HolderIs::there);
+        return owes_a_release(holder());
     }
 
-    /// Returns the lease to release in the background, if `has_remains()`. That is false afterwards.
+    /// Returns the lease to release in the background, if `has_remains()`. That is false afterwards, unless some keys
+    /// are left to the holder.
     [[nodiscard]] std::optional<Lease> take_remains() {
         if (!has_remains()) return std::nullopt;
         std::optional<Lease> remains{expanded()};
         if (was_lost()) remains->give_up_least_hold();
-        cleaned_up_ = true;
+        cleaned_up_ = !remains->leaves_keys_to(holder());
         KUNCI_ASSERT(check_invariants());
         return remains;
     }
@@ -290,6 +291,7 @@ class Tenure {
 
     /// Whether the tenure was held at the last call that took `now`.
     [[nodiscard]] bool is_held() const noexcept { return state_ == State::held; }
+    [[nodiscard]] HolderIs holder() const noexcept { return abandoned_ ? HolderIs::gone : HolderIs::there; }
     /// Whether the tenure was lost before the holder ended it.
     [[nodiscard]] bool was_lost() const noexcept {
         return state_ == State::lost || state_ == State::reported;

@@ -68,8 +68,8 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     /// Leaves to the background what the lease still owes.
     void give_back() noexcept {
         try {
-            auto remains = tenure()->take_remains();
-            if (remains) client().give_back(*remains, protocol::HolderIs::gone);
+            auto [remains, holder] = take_remains();
+            if (remains) client().give_back(*remains, holder);
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
         }
     }
@@ -162,6 +162,11 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     virtual void queue_loss() noexcept = 0;
     /// The mutex ensures that no refresh is reported after the tenure has ended.
     virtual void report_refresh(const Locked& tenure, const protocol::Verdict& verdict, TimePoint now) = 0;
+
+    [[nodiscard]] std::pair<std::optional<protocol::Lease>, protocol::HolderIs> take_remains() const {
+        const Locked locked = tenure();
+        return {locked->take_remains(), locked->holder()};
+    }
 
     [[nodiscard]] std::pair<TimePoint, TimePoint> first_polls(const protocol::Tenure& tenure) const {
         return {tenure.wake_at(), tenure.watch_at(acquired_at_)};

@@ -39,6 +39,7 @@ class OwedReleases {
     bool add(Lease&& lease, HolderIs holder, TimePoint now) {
         KUNCI_ASSERT(lease.owes_a_release(holder));
         lease.forget_requests();
+        lease.forget_keys_left_to(holder);
         if (holder == HolderIs::unaware) lease.give_up_least_hold();
         lease.release(now, saturating_add(now, lease.terms().key_ttl()), true);
         if (is_duplicate(lease, now)) return false;
