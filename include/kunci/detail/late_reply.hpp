@@ -2,6 +2,8 @@
 
 #include <atomic>
 #include <cstdint>
+#include <memory>
+#include <vector>
 
 namespace kunci {
 class Reply;  // in reply.hpp
@@ -19,6 +21,7 @@ class LateReply {
         granted,  ///< It is over, and may have made a key.
     };
     using Interpret = Result (*)(const Reply&) noexcept;
+    using List = std::vector<std::shared_ptr<const LateReply>>;
 
     explicit LateReply(Interpret interpret) : interpret_{interpret} {}
 

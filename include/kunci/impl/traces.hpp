@@ -6,7 +6,6 @@
 #include <bit>
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <vector>
 
 namespace kunci::detail {
@@ -63,8 +62,8 @@ struct Traces {
     NodeSet asked_again = {};
     /// The longest time that the key can live. 0 if unknown.
     Duration ttl{0};
-    /// Empty, or one for each node. See `protocol::LeaseNode::late_reply`.
-    std::vector<std::shared_ptr<const LateReply>> late_replies = {};
+    /// Empty, or a list for each node. See `protocol::LateReplies`.
+    std::vector<LateReply::List> late_replies = {};
 
     /// Returns these traces for the list of nodes `id`. If the nodes or their order differ, the positions
     /// mean nothing: no node is certain or absent, and a doubt about one node applies to all.

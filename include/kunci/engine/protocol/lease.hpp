@@ -298,9 +298,10 @@ class Lease {
     [[nodiscard]] bool tries_in_rounds() const { return quorum_.has_value(); }
     /// Whether the last try was refused although no client got the lock.
     [[nodiscard]] bool vote_was_split() const {
-        return quorum_ && try_state_ == Try::refused && !quorum_->was_vetoed() &&
-               protocol::vote_was_split(nodes_);
+        return quorum_ && try_state_ == Try::refused && !was_vetoed() && protocol::vote_was_split(nodes_);
     }
+    /// Whether the node of a Redlock's queue has refused the last try, whatever the others say.
+    [[nodiscard]] bool was_vetoed() const { return quorum_ && quorum_->was_vetoed(); }
 
     /// `LeaseTerms::unprobed`, without the nodes that have run a probe since.
     [[nodiscard]] kunci::detail::NodeSet unprobed() const { return verbs_.unprobed(); }
@@ -399,9 +400,9 @@ class Lease {
         kunci::detail::Traces traces{.nodes_id = terms_.nodes_id, .ttl = terms_.key_ttl()};
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
             nodes_[i].key_without_answer().leave_traces(traces, i);
-            if (!nodes_[i].late_reply) continue;
+            if (nodes_[i].late_replies.list().empty()) continue;
             traces.late_replies.resize(nodes_.size());
-            traces.late_replies[i] = nodes_[i].late_reply;
+            traces.late_replies[i] = nodes_[i].late_replies.list();
         }
         vote().add_certainty(traces, nodes_);
         return traces;
@@ -452,7 +453,8 @@ class Lease {
             KeyRecord& key = nodes_[i].key;
             key = KeyRecord{token.traces, i, token.release_in_doubt};
             nodes_[i].had_it_last = now < token.valid_until && key.is(KeyRecord::KeyState::ours);
-            if (!token.traces.late_replies.empty()) nodes_[i].late_reply = token.traces.late_replies[i];
+            if (!token.traces.late_replies.empty())
+                nodes_[i].late_replies = LateReplies{token.traces.late_replies[i]};
         }
     }
 
@@ -492,7 +494,7 @@ class Lease {
                                        make,
                                        request_deadline(now),
                                        try_.is_last && phase_ == Phase::acquiring && verb != Verb::probe};
-        if (quorum_) node.expect_late_reply(verb, request->command);
+        if (quorum_) node.late_replies.note_request(verb, request->command, node.key);
         if (verb == Verb::release) node.key.give_up_certainty();
         if (verb != Verb::probe) node.key.note_sent();
         node.due.reset();
@@ -513,7 +515,7 @@ class Lease {
         }
         node.exchange.came_from(index);
         node.note_doubt();
-        node.review_late_reply();
+        node.review_acquires();
         if (falls_back(node, has_named_queue(index), now)) return nullptr;
         const bool is_probe = node.exchange.verb() == Verb::probe;
         if (is_probe || !node.exchange.said(Verdict::Answer::yes)) verbs_.note(index, node.exchange);
@@ -622,6 +624,7 @@ class Lease {
 
     void end_try(Try result) {
         try_state_ = result;
+        verbs_.end_try(nodes_.size() - terms_.quorum());
         for (auto& node : nodes_) node.due.reset();
         if (result != Try::granted) vote().sum_up(nodes_);
         if (phase_ == Phase::resuming && result == Try::refused) phase_ = Phase::lost;

@@ -208,8 +208,12 @@ class Acquire final : protocol::Caller::Owner {
         client_.state.begin_acquire(terms_, !client_.nodes->why_no_quorum().empty(), policy_.started);
         protocol::Caller::History history{
             .owed_on = owed_on_, .shows_intent = client_.lines.repeated_tries().take_intent(key_, now())};
-        if (terms_.heeds_queue() && terms_.nodes > 1)
-            history.own_orphans = client_.releaser().writers_on(terms_.queue_node, key_.view());
+        if (policy_.once() && terms_.limit == 1)
+            history.handed_over_on = client_.lines.node_of_recent_hand_over(key_.view(), now());
+        if (history.handed_over_on || (terms_.heeds_queue() && terms_.nodes > 1)) {
+            const protocol::NodeIndex with_veto = history.handed_over_on.value_or(terms_.queue_node);
+            history.own_orphans = client_.releaser().writers_on(with_veto, key_.view());
+        }
         machines_ = std::make_unique<Machines>(*this, std::move(history));
     }
 

@@ -200,6 +200,12 @@ class Lines {
         return policy.once() ? std::nullopt : recent_.take(key, policy.started);
     }
 
+    /// See `protocol::TryTerms::handed_over_on`.
+    [[nodiscard]] std::optional<protocol::NodeIndex> node_of_recent_hand_over(std::string_view key,
+                                                                              TimePoint now) {
+        return recent_.node_of_hand_over(key, now);
+    }
+
     [[nodiscard]] protocol::RepeatedTries& repeated_tries() { return repeated_tries_; }
 
     /// Makes the next wait for this lock start at the front of its line and of its queue.
@@ -217,6 +223,8 @@ class Lines {
     /// The same, if the release that `lease` has ended may have freed the lock.
     void note_release(const protocol::Lease& lease) {
         if (protocol::may_have_handed_over(lease)) recent_.note(lease.key().view(), 0, clock_.now());
+        if (const auto node = protocol::node_of_hand_over(lease))
+            recent_.note_hand_over(lease.key().view(), *node, clock_.now());
         if (lease.release_state() != protocol::LeaseRelease::not_ours)
             note_release(lease.key().view(), protocol::has_handed_over(lease));
     }

@@ -28,7 +28,9 @@ class AcquireVerbs {
     [[nodiscard]] Verb next(std::size_t node, const KeyRecord& key, const TryTerms& terms, bool first) const {
         if (key.may_exist()) return Verb::claim;
         if (unprobed_.has(node)) return Verb::probe;
-        const bool needs_claim = !first || terms.may_be_reserved || terms.shows_intent || has_met_group_;
+        const bool needs_holder = terms.handed_over_on == node;  // see `TryTerms::own_orphans`
+        const bool needs_claim =
+            !first || terms.may_be_reserved || terms.shows_intent || has_met_group_ || needs_holder;
         return needs_claim && !refusing_.has(node) ? Verb::claim : Verb::set;
     }
 
@@ -47,6 +49,12 @@ class AcquireVerbs {
         } else if (exchange.said(Verdict::Answer::failed) && exchange.verdict().in_reply) {
             refusing_.add(node);
         }
+    }
+
+    /// Probing ends once a quorum has passed, which lacks up to `can_miss` nodes. No try waits for the probe of a far
+    /// node, so that node would otherwise never be asked for the lock.
+    void end_try(std::size_t can_miss) {
+        if (unprobed_.size() <= can_miss) unprobed_ = {};
     }
 
     [[nodiscard]] kunci::detail::NodeSet unprobed() const { return unprobed_; }

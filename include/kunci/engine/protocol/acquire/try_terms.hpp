@@ -30,8 +30,11 @@ struct TryTerms {
     /// Of a shared claim.
     Manner manner = Manner::tries;
 
-    // ---- the veto on a reader of a Redlock ------------------------------------------------------------
+    // ---- the veto of a Redlock's queue ----------------------------------------------------------------
 
+    /// The client has just given a waiter its turn on this node. That node then has a veto on a writer too, which would
+    /// otherwise win the other nodes before the waiter hears of its turn.
+    std::optional<NodeIndex> handed_over_on = std::nullopt;
     /// The first waiter finds out whether the key on the queue's node is an orphan. That node has no veto then. And the
     /// try waits longer for refusals, because a node that has not replied would be owed a release.
     bool looks_past_queue = false;

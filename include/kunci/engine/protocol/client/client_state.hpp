@@ -131,7 +131,7 @@ class ClientState {
     /// found to be one server.
     void begin_acquire(LeaseTerms& terms, bool has_twins, TimePoint now) {
         terms.first_contact = !has_asked_.exchange(true) || has_twins;
-        if (terms.heeds_queue()) terms.queue_node = static_cast<std::uint8_t>(queue_node_.at(now));
+        terms.queue_node = static_cast<std::uint8_t>(queue_node_.at(now));
     }
 
     /// Whether the servers have ever granted or refused this client a lock.
@@ -194,6 +194,7 @@ class ClientState {
         LeaseTerms terms = terms_for(knows_ttl ? known.traces.ttl : most_of_unknown_ttl);
         terms.hand_off = hand_off(token.token());
         terms.was_queued = known.was_queued;
+        terms.queue_node = static_cast<std::uint8_t>(queue_node_.at(now));
         Lease lease = lease_of(token, terms);
         lease.release_known(now, saturating_add(now, operation_timeout_), known);
         // A lost Redlock may still have keys on a few of its nodes. They must not block other clients.
@@ -243,10 +244,8 @@ class ClientState {
         return addressed;
     }
 
-    /// Records the nodes that an acquire has `left` unprobed. Probing ends once a quorum has passed. No
-    /// acquire waits for the probe of a slow node, so that node would otherwise never be asked for a lock.
+    /// Records the nodes that an acquire has `left` unprobed.
     void note_unprobed(kunci::detail::NodeSet left) {
-        if (nodes_ - left.size() >= quorum_of(nodes_)) left = {};
         if (left.size() < unprobed_.load(std::memory_order_relaxed).size())
             unprobed_.store(left, std::memory_order_relaxed);
     }

@@ -1,10 +1,9 @@
 #pragma once
 
-#include <kunci/connection/command.hpp>
 #include <kunci/detail/assert.hpp>
-#include <kunci/detail/late_reply.hpp>
 #include <kunci/engine/protocol/node/exchange.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
+#include <kunci/engine/protocol/node/late_replies.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/error.hpp>
 #include <kunci/time.hpp>
@@ -13,7 +12,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -90,7 +88,10 @@ struct LeaseNode {
     ReleaseBackoff pace;
     bool had_it_last = false;  ///< The node certainly held our token when the release began.
     HandOver hand_over = HandOver::possible;
-    // Only a Redlock needs the rest. For these, see `RefreshPlan`:
+    // Only a Redlock needs the rest.
+    LateReplies late_replies;
+    bool has_refused = false;  ///< It has refused an acquire with this token. See `may_have_handed_over`.
+    // For these, see `RefreshPlan`:
     bool was_not_awaited = false;  ///< The grant has come without its reply, and no outcome has come since.
     TimePoint claims_from;         ///< Since when it gets early claims, if it lacks the key.
     // For these, see `QuorumVote`:
@@ -100,10 +101,6 @@ struct LeaseNode {
     std::optional<TimePoint> missed_at;  ///< The key was found missing, and the cause is not known yet.
     /// At the latest. `min()`: the acquire has made the key, or a quorum has confirmed the lock since it came.
     TimePoint has_key_since = (TimePoint::min)();
-    // A quorum goes on without a far node. These two tell what has become of the acquire there, and so save its echoes:
-    /// That of the last acquire. Invariant: null if an earlier acquire is pending too.
-    std::shared_ptr<const kunci::detail::LateReply> late_reply;
-    bool follows_late_grant = false;  ///< It had a grant before the last request was sent.
 
     /// Forgets the last round. A refusal of the queue stays, or each round would ask for it again.
     void reset() {
@@ -168,26 +165,6 @@ struct LeaseNode {
         exchange.forget();
     }
 
-    /// Call with each outcome, after `note_doubt`. A late grant is not enough: a request that was sent before it may have
-    /// overtaken the acquire, so only the reply to a later request shows whether the key is there.
-    void review_late_reply() {
-        if (!late_reply) return;
-        const bool is_refused = late_reply->result() == kunci::detail::LateReply::Result::refused;
-        if (is_refused || (follows_late_grant && exchange.is_definite())) key.settle_all_acquires();
-        if (!key.acquire_pending()) late_reply = nullptr;
-    }
-
-    /// Call before each request of a Redlock is sent. Changes nothing if it throws.
-    void expect_late_reply(Verb verb, Command& command) {
-        using kunci::detail::LateReply;
-        if (is_acquire(verb)) {
-            auto made = key.acquire_pending() ? nullptr : std::make_shared<LateReply>(&interpret_late_reply);
-            late_reply = made;
-            command.set_late_reply(std::move(made));
-        }
-        follows_late_grant = late_reply && late_reply->result() == LateReply::Result::granted;
-    }
-
     /// Whether `key` and `due` are all the state that must be kept.
     [[nodiscard]] bool is_compact() const {
         return !exchange.in_flight() && exchange.said(Verdict::Answer::yes) && !regular_due;
@@ -226,6 +203,13 @@ struct LeaseNode {
                    group_of(exchange.verdict().code) == Errc::unreachable) {
             exchange.overrule(Errc::maybe_executed);
         }
+    }
+
+    /// Call with each outcome, after `note_doubt`.
+    void review_acquires() {
+        has_refused |=
+            late_replies.has_refusal() || (exchange.is_acquire() && exchange.said(Verdict::Answer::no));
+        late_replies.note_outcome(exchange, key);
     }
 
     /// Whether to repeat the request at once. An unknown outcome before the deadline means a broken

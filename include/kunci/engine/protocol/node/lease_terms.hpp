@@ -78,7 +78,7 @@ struct LeaseTerms {
     bool has_one_ttl = true;
     /// Whether the client's only server has granted it a shared lock. That server then needs no more tests.
     bool has_shared = false;
-    /// The node that is thought to have the queue, if `heeds_queue()`.
+    /// The node that is thought to have the queue.
     std::uint8_t queue_node = 0;
     /// How many may hold the lock together, or `no_limit`. Only for an acquire: after that, the token says it.
     std::int64_t limit = 1;

@@ -3,7 +3,6 @@
 #include <kunci/connection/error_phrases.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/server_error.hpp>
-#include <kunci/detail/late_reply.hpp>
 #include <kunci/detail/rare_text.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/node/script_errors.hpp>
@@ -126,16 +125,6 @@ inline constexpr std::int64_t no_key = -2;
 }
 [[nodiscard]] inline bool grants_refresh(const Reply& reply) {
     return reply.is(Reply::Kind::integer) && reply.integer() != no_key;
-}
-
-/// The `LateReply::Interpret` of a SET or a claim. Other errors than NOSCRIPT prove nothing here: a cluster's client or a
-/// `Translation` may send the command on, and a proxy's error may come before the execution.
-[[nodiscard]] inline kunci::detail::LateReply::Result interpret_late_reply(const Reply& reply) noexcept {
-    using Result = kunci::detail::LateReply::Result;
-    if (reply.is(Reply::Kind::error))
-        return server_error_word(reply.text()) == "NOSCRIPT" ? Result::refused : Result::unknown;
-    if (grants_set(reply) || grants_claim(reply)) return Result::granted;
-    return reply.is(Reply::Kind::nil) || reply.elements().size() >= 2 ? Result::refused : Result::unknown;
 }
 
 /// Whether a reply is a fencing token. The scripts return only numbers in this range. A huge number from a fake

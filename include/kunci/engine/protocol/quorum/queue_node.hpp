@@ -12,7 +12,7 @@
 
 namespace kunci::protocol {
 
-/// Says which node of a Redlock has the queue, for a reader that has not subscribed. That is the working node with
+/// Says which node of a Redlock has the queue, for a caller that has not subscribed. That is the working node with
 /// the lowest address, as in `SubscriptionPlan`. Thread-safe.
 class QueueNode {
   public:

@@ -69,8 +69,8 @@ class EarlierRounds {
 /// share a node, and a node holds only one token, so that cannot happen. Nor does a node hold the tokens of a reader
 /// and a writer.
 ///
-/// The queue is on one node, so readers could win the others for ever. That node therefore has a veto on a reader.
-/// Exclusion does not depend on it.
+/// The queue is on one node, so readers could win the others for ever. That node therefore has a veto on a reader,
+/// and on a try that follows its own client's hand-over. Exclusion does not depend on it.
 class QuorumVote final : public Vote {
   public:
     explicit QuorumVote(const LeaseTerms& terms)
@@ -271,13 +271,18 @@ class QuorumVote final : public Vote {
         return algo::count_if(nodes, proves_it) >= quorum_;
     }
 
+    [[nodiscard]] std::optional<std::size_t> node_with_veto(const TryTerms& terms) const {
+        return queue_node_ ? queue_node_ : terms.handed_over_on;
+    }
+
     /// Another node may have the queue by now, and then says that others wait.
     [[nodiscard]] bool has_veto(const LeaseNodes& nodes, const TryTerms& terms) const {
-        if (!queue_node_ || terms.looks_past_queue) return false;
+        const std::optional<std::size_t> with_veto = node_with_veto(terms);
+        if (!with_veto || terms.looks_past_queue) return false;
         const auto has_waiters = [](const LeaseNode& node) {
             return node.voted_no() && node.exchange.verdict().others_wait;
         };
-        const LeaseNode& node = nodes[*queue_node_];
+        const LeaseNode& node = nodes[*with_veto];
         const bool refuses =
             node.voted_no() && !algo::contains(terms.own_orphans, node.exchange.verdict().holder);
         return refuses || algo::any_of(nodes, has_waiters);
@@ -289,7 +294,8 @@ class QuorumVote final : public Vote {
                                                         LeaseTry state, bool contended) const {
         if (contended) return Stragglers::Worth::votes;
         if (state == LeaseTry::failed) return Stragglers::Worth::reasons;
-        if (state == LeaseTry::granted && queue_node_ && !nodes[*queue_node_].answered())
+        const std::optional<std::size_t> with_veto = node_with_veto(terms);
+        if (state == LeaseTry::granted && with_veto && !nodes[*with_veto].answered())
             return Stragglers::Worth::veto;
         const auto may_grant = [](const LeaseNode& node) {
             return !node.answered() && node.exchange.is_acquire();
@@ -325,7 +331,7 @@ class QuorumVote final : public Vote {
     EarlierRounds earlier_rounds_;
     Stragglers stragglers_;
     std::shared_ptr<const Verdict> common_verdict_;
-    std::optional<std::size_t> queue_node_;  // set if it has a veto
+    std::optional<std::size_t> queue_node_;  // set for a reader
     bool fencing_;
     bool first_contact_;
     bool was_vetoed_ = false;

@@ -64,6 +64,8 @@ class QuorumWait {
         const bool gets_rarer = holder_has_quorum && (is_costly || notifies);
         pause_ = gets_rarer ? std::clamp(2 * pause_, shortest_pause, longest) : Duration::zero();
         due_at_ = saturating_add(now, pause_);
+        // That holder has the node of the queue now. So the next turn comes from its release, and is worth keeping.
+        if (holder_has_quorum) keeps_turn_until_.reset();
     }
 
     /// Whether the key on the node of the queue may be an orphan, whose end sends no message.
@@ -71,10 +73,13 @@ class QuorumWait {
 
     /// Call when only other nodes have refused the claim of a turn, after `round_trip`. Returns the pause before the next
     /// try, if the turn is kept. That ends when a holder on those nodes would claim the node of the queue. A line keeps
-    /// only one turn until its grant.
+    /// only one turn for each holder.
     [[nodiscard]] std::optional<Duration> keep_turn(Duration round_trip, Duration retry_interval,
                                                     TimePoint now) {
-        if (!keeps_turn_until_) keeps_turn_until_ = now + RefreshPlan::first_claim_pause + round_trip;
+        if (!keeps_turn_until_) {
+            keeps_turn_until_ = now + RefreshPlan::first_claim_pause + round_trip;
+            pause_in_turn_ = first_pause_in_turn;
+        }
         if (now >= *keeps_turn_until_) return std::nullopt;
         const Duration pause = (std::min)({pause_in_turn_, retry_interval, *keeps_turn_until_ - now});
         pause_in_turn_ = 2 * pause;
@@ -97,6 +102,7 @@ class QuorumWait {
     static constexpr Duration time_to_empty = std::chrono::seconds{1};
     // The keys of one holder expire at slightly different times. A winner should get the queue's node, too.
     static constexpr Duration worth_awaiting = std::chrono::milliseconds{40};
+    static constexpr Duration first_pause_in_turn = std::chrono::milliseconds{1};
     static constexpr Duration shortest_pause = std::chrono::milliseconds{100};
     static constexpr Duration longest_pause = std::chrono::seconds{30};
     // It keeps a standby under three requests a second, on any number of nodes.
@@ -109,7 +115,7 @@ class QuorumWait {
     TimePoint due_at_;
     std::optional<TimePoint> keeps_turn_until_;
     Duration pause_after_turn_ = wait::moment;
-    Duration pause_in_turn_ = std::chrono::milliseconds{1};
+    Duration pause_in_turn_{0};
 };
 
 }  // namespace kunci::protocol

@@ -23,7 +23,7 @@ class Stragglers {
         cleaning_up,  ///< A node that replies in time needs no cleanup in the background.
         refusals,     ///< The same, for a caller that is in no hurry.
         votes,        ///< The other nodes disagree, so these replies may decide the vote.
-        veto,         ///< A reader has its quorum, but the node of the queue may know of a writer.
+        veto,         ///< A try has its quorum, but the node of the queue may know of a waiter.
         reasons,      ///< Too many nodes have failed, and the error lists each node's reply.
     };
 

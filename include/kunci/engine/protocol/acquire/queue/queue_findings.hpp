@@ -19,9 +19,29 @@ namespace kunci::protocol {
                         [](const LeaseNode& node) { return node.exchange.verdict().handed_over; });
 }
 
-/// The release of a Redlock ends with its quorum, often before the node of the queue has replied.
+/// Whether the release of a Redlock has ended with its quorum, while the node of the queue had yet to remove the key.
+[[nodiscard]] inline bool may_hand_over_later(const Lease& lease) {
+    const LeaseNode& node = lease.nodes()[lease.terms().queue_node];
+    return lease.terms().hand_off && node.had_it_last && !node.answered();
+}
+
+/// The release of a Redlock often ends before the node of the queue has replied. Others are then likely to wait if the
+/// holder has waited itself, or if that node was taken at first, as it is in a waiter's turn.
 [[nodiscard]] inline bool may_have_handed_over(const Lease& lease) {
-    return has_handed_over(lease) || (lease.terms().nodes > 1 && lease.terms().was_queued);
+    const LeaseTerms& terms = lease.terms();
+    if (has_handed_over(lease) || (terms.nodes > 1 && terms.was_queued)) return true;
+    return may_hand_over_later(lease) && lease.nodes()[terms.queue_node].has_refused;
+}
+
+/// The node of a Redlock on which the release has given a waiter its turn, or will do so if there is a waiter. The lease
+/// has had its key there, so the next key on that node is no orphan.
+[[nodiscard]] inline std::optional<NodeIndex> node_of_hand_over(const Lease& lease) {
+    const LeaseNodes& nodes = lease.nodes();
+    if (nodes.size() == 1) return std::nullopt;
+    for (NodeIndex i = 0; i < nodes.size(); ++i) {
+        if (nodes[i].exchange.verdict().handed_over) return i;
+    }
+    return may_hand_over_later(lease) ? std::optional<NodeIndex>{lease.terms().queue_node} : std::nullopt;
 }
 
 /// Whether a node has refused a release that hands over, and then accepted a plain one.

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/engine/protocol/acquire/wait/times.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/time.hpp>
 
 #include <array>
@@ -36,18 +38,34 @@ class RecentQueues {
         if (note == nullptr) note = &oldest();
         note->hash = hash;
         note->ticket = ticket;
+        note->turn_until = (TimePoint::min)();
         until_ = note->until = saturating_add(now, recent_for);
     }
 
     /// Returns each note of `key` once. Two waits with one ticket could pass it to and fro for ever.
     [[nodiscard]] std::optional<RecentQueue> take(std::string_view key, TimePoint now) {
-        if (now >= until_.load()) return std::nullopt;
-        Note* note = find(hash_of(key), now);
+        Note* note = find(key, now);
         if (note == nullptr) return std::nullopt;
         const std::int64_t ticket = note->ticket;
         const TimePoint until = note->until.exchange((TimePoint::min)());
         if (now >= until) return std::nullopt;
         return RecentQueue{ticket, recent_for - (until - now)};
+    }
+
+    /// Call after a release of a Redlock that gives a waiter its turn on `node`, if anybody waits. That is assumed for as
+    /// long as the lock has a note.
+    void note_hand_over(std::string_view key, NodeIndex node, TimePoint now) {
+        Note* note = find(key, now);
+        if (note == nullptr) return;
+        note->node_of_turn = node;
+        note->turn_until = saturating_add(now, wait::moment);
+    }
+
+    /// Returns the node of a hand-over whose waiter may not have claimed its turn yet.
+    [[nodiscard]] std::optional<NodeIndex> node_of_hand_over(std::string_view key, TimePoint now) {
+        const Note* note = find(key, now);
+        if (note == nullptr || now >= note->turn_until.load()) return std::nullopt;
+        return note->node_of_turn.load();
     }
 
   private:
@@ -56,6 +74,8 @@ class RecentQueues {
         std::atomic<std::size_t> hash{0};
         std::atomic<std::int64_t> ticket{0};
         std::atomic<TimePoint> until{(TimePoint::min)()};
+        std::atomic<NodeIndex> node_of_turn{0};
+        std::atomic<TimePoint> turn_until{(TimePoint::min)()};
     };
 
     // The subscription stays open for as long.
@@ -63,6 +83,11 @@ class RecentQueues {
 
     [[nodiscard]] static std::size_t hash_of(std::string_view key) {
         return std::hash<std::string_view>{}(key);
+    }
+
+    /// Costs one atomic load if the client has no note.
+    [[nodiscard]] Note* find(std::string_view key, TimePoint now) {
+        return now < until_.load() ? find(hash_of(key), now) : nullptr;
     }
 
     [[nodiscard]] Note* find(std::size_t hash, TimePoint now) {

@@ -75,8 +75,9 @@ class Caller {
     struct History {
         /// The nodes where the client's own keys may be in the way of the first try.
         kunci::detail::NodeSet owed_on = {};
-        /// See `TryTerms` for these two.
+        /// See `TryTerms` for the rest.
         bool shows_intent = false;
+        std::optional<NodeIndex> handed_over_on = std::nullopt;
         std::vector<std::int64_t> own_orphans = {};
     };
 
@@ -157,7 +158,9 @@ class Caller {
         const bool is_in_own_way = split_pause_ && is_token_spent();
         const kunci::detail::NodeSet nodes =
             lease_.refusing_nodes() | (is_in_own_way ? lease_.granting_nodes() : kunci::detail::NodeSet{});
-        const bool was_in_own_way = is_refused && std::exchange(history_.owed_on, {}).meets(nodes);
+        const bool yields_turn = history_.handed_over_on && lease_.was_vetoed();
+        const bool was_in_own_way =
+            is_refused && std::exchange(history_.owed_on, {}).meets(nodes) && !yields_turn;
         // A line hears of each release, so its callers need not await the earlier ones.
         const bool follows = is_in_own_way || (was_in_own_way && policy_.once());
         if (is_token_spent() || lease_.tries_in_rounds() || has_token_of_entry())
@@ -379,6 +382,7 @@ class Caller {
             .shows_intent = history_.shows_intent,
             .leaves_gaps = leaves_gaps_,
             .manner = shares_turn ? Manner::ignores_queue : gaps::manner_of(policy_, terms().limit, now),
+            .handed_over_on = history_.handed_over_on,
             .looks_past_queue = claim_ == Claim::past_orphan,
             .own_orphans = history_.own_orphans,
             .hands_over = has_waited_,
