@@ -23,6 +23,7 @@
 #include <optional>
 #include <random>
 #include <set>
+#include <stdexcept>
 #include <string>
 #include <utility>
 #include <vector>
@@ -197,17 +198,48 @@ TEST(AdminList, fails_if_its_readers_keep_disagreeing_on_the_order_of_the_master
     EXPECT_TRUE(mentions(thrown_by<Error>(read_pages).what(), "keep moving"));
 }
 
-TEST(AdminList, shows_the_locks_that_a_server_gets_back_after_its_search) {
+TEST(AdminList, shows_the_locks_that_a_server_gets_back_after_the_first_page) {
     std::array<RedisServer, 3> servers;
     fill(servers[1], "lock:", 300);
     const Names held = fill(servers[2], "lock:", 300);
-    const LockAdmin admin{{servers[0].url(), servers[1].url(), servers[2].url()}, unhurried};
-    const LockPage first = admin.list({.page_size = 20});
+    const std::string urls = servers[0].url() + ' ' + servers[1].url() + ' ' + servers[2].url();
+    const LockPage first = LockAdmin{urls, unhurried}.list({.page_size = 20});
     fill(servers[0], "lock:", 300);
     for (int reading = 0; reading < 2; ++reading) {  // a browser may load the same pages again
-        Names listed = names_in(admin, {.cursor = first.next, .page_size = 20});
+        Names listed = names_in(LockAdmin{urls, unhurried}, {.cursor = first.next, .page_size = 20});
         for (const LockStatus& each : first.locks) listed.insert(each.key);
         EXPECT_EQ(listed, held);
+    }
+}
+
+TEST(AdminList, shows_each_lock_and_job_of_a_sound_redlock_once_whoever_reads_the_pages) {
+    std::array<RedisServer, 3> servers;
+    const std::string urls = servers[0].url() + ' ' + servers[1].url() + ' ' + servers[2].url();
+    fill(servers[1], "cache:", 1000);
+    Names held;
+    for (const RedisServer& each : servers) {
+        held = fill(each, "lock:", 200);
+        each.command({"SET", "lock:nightly@last-run", "1"});
+    }
+    // Two locks have only a quorum.
+    servers[0].command({"DEL", "lock:" + *held.begin()});
+    servers[1].command({"DEL", "lock:" + *held.rbegin()});
+    for (const bool names_only : {false, true}) {
+        Names listed;
+        std::vector<std::string> jobs;
+        ListOptions options{.page_size = 30, .names_only = names_only};
+        for (int pages = 0; pages == 0 || !options.cursor.empty(); ++pages) {
+            const LockPage page = LockAdmin{urls, unhurried}.list(options);
+            for (const LockStatus& each : page.locks) {
+                if (!each.key.starts_with("new")) listed.insert(each.key);
+            }
+            jobs.insert(jobs.end(), page.jobs.begin(), page.jobs.end());
+            options.cursor = page.next;
+            // Further locks come meanwhile.
+            for (const RedisServer& each : servers) fill(each, "lock:new" + std::to_string(pages) + ':', 5);
+        }
+        EXPECT_EQ(listed, held);
+        EXPECT_EQ(jobs, std::vector<std::string>{"nightly"});
     }
 }
 
@@ -216,7 +248,7 @@ TEST(AdminList, reads_each_lock_of_a_redlock_once) {
     Names held;
     for (const RedisServer& each : servers) held = fill(each, "lock:", 1000);
     EXPECT_EQ(names_in(LockAdmin{{servers[0].url(), servers[1].url(), servers[2].url()}, unhurried}), held);
-    EXPECT_LE(servers[0].executed("pttl"), 2000U) << "one by itself, and one in the script of the holders";
+    EXPECT_LE(servers[0].executed("get"), 3000U) << "two by itself, and one in the script of the holders";
 }
 
 TEST(AdminList, keeps_a_page_small_where_many_locks_follow_many_other_keys) {
@@ -267,14 +299,21 @@ TEST(AdminCursor, reads_back_any_cursor_of_a_server_and_those_of_the_last_releas
     using detail::admin::Cursor;
     Random random{1};  // NOLINT(cert-msc32-c,cert-msc51-cpp): the same in each run
     for (int i = 0; i < 1000; ++i) {
-        Cursor cursor{.server = random() % 3, .of_scan = std::string(1 + random() % 6, ' '), .page = 7};
+        Cursor cursor{.server = random() % 3, .of_scan = std::string(1 + random() % 6, ' ')};
+        cursor.searched = random() % 8 & ~(1U << cursor.server);
         for (char& each : cursor.of_scan)
             each = random() % 2 == 0 ? "x0.-a"[random() % 5] : static_cast<char>(random());
         const Cursor read = Cursor::from(cursor.text(), 3);
         EXPECT_EQ(read.of_scan, cursor.of_scan);
+        EXPECT_EQ(read.searched, cursor.searched);
         EXPECT_EQ(read.text(), cursor.text());
     }
     EXPECT_EQ(Cursor::from("1-0-0-4711-100-96", 3).of_scan, "96");
+    const Cursor of_0_6_0 = Cursor::from("2-1-0-4711-100-96.2882400001.7.5.0.0.0", 3);
+    EXPECT_EQ(of_0_6_0.searched, 0b10U);
+    EXPECT_EQ(of_0_6_0.text(), "2-1-0-4711-100-96.0.0.5.0.0.0") << "0.6.0 must read it too";
+    for (const char* wrong : {"0-0-0-0-1-0.0.0.0.0.0.0.1", "0-0-0-0-1-0.0.0.0.0.0.0.8", "64-0-0-0-1-0"})
+        EXPECT_THROW(static_cast<void>(Cursor::from(wrong, 3)), std::invalid_argument) << wrong;
 }
 
 std::vector<std::string> numbers(int count) {

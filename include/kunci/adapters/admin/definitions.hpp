@@ -3,7 +3,6 @@
 #include <kunci/adapters/admin/lock_admin.hpp>
 #include <kunci/adapters/admin/types.hpp>
 #include <kunci/engine/admin/breaker.hpp>
-#include <kunci/engine/admin/listed_names.hpp>
 #include <kunci/engine/admin/listing.hpp>
 #include <kunci/engine/admin/selection.hpp>
 #include <kunci/engine/admin/servers.hpp>
@@ -22,7 +21,6 @@ struct LockAdmin::State {
     explicit State(detail::admin::Servers given) : servers{std::move(given)} { servers.check_addresses(); }
 
     const detail::admin::Servers servers;
-    detail::admin::ListedNames listed;
 };
 
 KUNCI_ADMIN_INLINE std::shared_ptr<LockAdmin::State> LockAdmin::make_state(
@@ -49,7 +47,7 @@ KUNCI_ADMIN_INLINE std::vector<LockStatus> LockAdmin::status_of_all(
 
 KUNCI_ADMIN_INLINE LockPage LockAdmin::list(const ListOptions& options) const {
     const detail::admin::Servers servers = state_->servers.for_one_call();
-    return detail::admin::Listing{servers, options, state_->listed}.read_page();
+    return detail::admin::Listing{servers, options}.read_page();
 }
 
 KUNCI_ADMIN_INLINE SelectedLocks LockAdmin::select(const LockSelection& selection) const {

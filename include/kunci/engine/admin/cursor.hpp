@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/detail/printable.hpp>
-#include <kunci/detail/random_bytes.hpp>
 #include <kunci/detail/whole_number.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 
@@ -25,7 +24,8 @@ namespace kunci::detail::admin {
 /// Where a list of locks goes on. As a text it needs no escapes in a URL, and any process can read it. Value type.
 ///
 /// The text is five numbers and the server's cursor, with dashes between them. Six more numbers follow, each behind a
-/// point, except in a cursor of 0.5.0.
+/// point, except in a cursor of 0.5.0. Only 0.6.0 uses the first two of those. A seventh is `searched`, unless those are
+/// the servers before `server`; 0.6.0 knows no other order, and refuses such a cursor.
 struct Cursor {
     std::size_t server = 0;     ///< Of a Redlock.
     std::uint64_t skipped = 0;  ///< A bit for each server that has failed.
@@ -35,8 +35,6 @@ struct Cursor {
     std::size_t count = 0;      ///< So many keys are expected to fill a page, or 0.
     std::string of_scan = "0";  ///< The server's own cursor. It need not be a number.
 
-    std::uint32_t list = checksum_of(RandomToken{}.view());  ///< The same for all pages of a list.
-    std::uint32_t page = 0;
     /// A checksum of the run ID that the master had when its search began, or 0. A restart changes the order of its keys.
     std::uint32_t run = 0;
     /// A checksum of which master had which slots when the search of a cluster began, or 0.
@@ -45,13 +43,15 @@ struct Cursor {
     std::uint32_t repeats = 0;
     /// A checksum of the masters' first slots, as the connection knew them when `layout` was set. `slot` relies on them.
     std::uint32_t order = 0;
+    /// A bit for each server whose search is complete.
+    std::uint64_t searched = 0;
 
     /// An empty `text` is the beginning. Throws `std::invalid_argument` unless it is one from `text()`.
     [[nodiscard]] static Cursor from(const std::string_view text, std::size_t servers) {
         Cursor cursor;
         if (text.empty()) return cursor;
-        if (!cursor.read(text) || cursor.server >= servers ||
-            std::cmp_greater(std::bit_width(cursor.skipped), servers)) {
+        if (!cursor.read(text) || cursor.server >= servers || cursor.was_searched(cursor.server) ||
+            std::cmp_greater(std::bit_width(cursor.skipped | cursor.searched), servers)) {
             throw std::invalid_argument("kunci: the cursor " + printable(text) +
                                         " is not the `next` of a page from these servers");
         }
@@ -67,17 +67,29 @@ struct Cursor {
             const auto byte = static_cast<unsigned char>(each);
             text += is_digit(each) ? std::string{each} : std::string{'x', hex[byte / 16U], hex[byte % 16U]};
         }
-        for (const std::uint32_t each : {list, page, run, layout, repeats, order})
+        for (const std::uint32_t each : {0U, 0U, run, layout, repeats, order})
             text += '.' + std::to_string(each);
+        if (searched != searched_in_order()) text += '.' + std::to_string(searched);
         return text;
     }
 
-    void skip_server() { skipped |= std::uint64_t{1} << server; }
+    void skip_server() { skipped |= bit_of(server); }
+    void end_server() { searched |= bit_of(server) & ~skipped; }
+    [[nodiscard]] bool was_searched(std::size_t index) const { return (searched & bit_of(index)) != 0; }
+    /// Whether that server has neither been searched nor failed.
+    [[nodiscard]] bool is_left(std::size_t index) const {
+        return ((searched | skipped) & bit_of(index)) == 0;
+    }
 
   private:
     static constexpr std::string_view hex = "0123456789abcdef";
 
     [[nodiscard]] static bool is_digit(char c) { return c >= '0' && c <= '9'; }
+
+    [[nodiscard]] static std::uint64_t bit_of(std::size_t index) {
+        return index < 64 ? std::uint64_t{1} << index : 0;
+    }
+    [[nodiscard]] std::uint64_t searched_in_order() const { return (bit_of(server) - 1) & ~skipped; }
 
     [[nodiscard]] bool read(std::string_view text) {
         const std::string whole = std::string{text} + '.';
@@ -92,8 +104,13 @@ struct Cursor {
         if (!(take(server, '-') && take(skipped, '-') && take(slot, '-') && take(master, '-') &&
               take(count, '-') && take_of_scan(rest)))
             return false;
-        return rest.empty() || (take(list, '.') && take(page, '.') && take(run, '.') && take(layout, '.') &&
-                                take(repeats, '.') && take(order, '.') && rest.empty());
+        searched = searched_in_order();
+        if (rest.empty()) return true;
+        std::uint32_t unused = 0;
+        if (!(take(unused, '.') && take(unused, '.') && take(run, '.') && take(layout, '.') &&
+              take(repeats, '.') && take(order, '.')))
+            return false;
+        return rest.empty() || (take(searched, '.') && rest.empty());
     }
 
     /// Each byte that is no digit is written as 'x' and two hexadecimal digits. REQUIRES: `rest` ends with a point.

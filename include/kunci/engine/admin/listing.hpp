@@ -6,9 +6,9 @@
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/slot_owner.hpp>
 #include <kunci/engine/admin/cursor.hpp>
-#include <kunci/engine/admin/listed_names.hpp>
 #include <kunci/engine/admin/own_keys.hpp>
 #include <kunci/engine/admin/readings.hpp>
+#include <kunci/engine/admin/search_order.hpp>
 #include <kunci/engine/admin/searched_master.hpp>
 #include <kunci/engine/admin/servers.hpp>
 #include <kunci/engine/admin/tenures.hpp>
@@ -28,18 +28,21 @@
 
 namespace kunci::detail::admin {
 
-/// Reads one page of a list of locks. It searches one master after the other: the servers of a Redlock in their order,
-/// and those of a cluster in the order of their first slots.
+/// Reads one page of a list of locks. It searches one master after the other: the servers of a Redlock as search_order.hpp
+/// says, and those of a cluster in the order of their first slots.
 ///
 /// SCAN finds each key that a server has all along. So a search counts only if the server has not restarted meanwhile,
 /// no slot has moved, and the masters have kept their order. Otherwise it begins anew.
 class Listing {
   public:
-    /// All must outlive this. Throws `std::invalid_argument` if an option is invalid.
-    Listing(const Servers& servers, const ListOptions& options, ListedNames& listed)
+    /// A caller that collects all pages can drop repeated names itself, and then misses none.
+    enum class Repeated { left_out, listed };
+
+    /// The references must outlive this. Throws `std::invalid_argument` if an option is invalid.
+    Listing(const Servers& servers, const ListOptions& options, Repeated repeated = Repeated::left_out)
         : servers_{servers},
           options_{options},
-          listed_{listed},
+          leaves_out_repeats_{servers.size() > 1 && repeated == Repeated::left_out},
           cursor_{Cursor::from(options.cursor, servers.size())} {
         if (options.page_size == 0) throw std::invalid_argument("kunci: page_size must be positive");
         cursor_.count =
@@ -50,11 +53,15 @@ class Listing {
     [[nodiscard]] LockPage read_page() {
         const TimePoint ends_at = saturating_add(SteadyClock::now(), options_.time_limit);
         if (const std::optional<Error> twins = servers_.find_twins()) fail(what_fails, {*twins});
-        if (is_redlock()) listed_.begin_page(cursor_);
+        if (options_.cursor.empty()) {
+            go_to_next_server();
+        } else {
+            static_cast<void>(confirm_key_count());
+        }
         do {
             take_step();
         } while (!is_done() && size() < options_.page_size && SteadyClock::now() < ends_at);
-        ++cursor_.page;
+        if (!is_done()) static_cast<void>(confirm_key_count());
         if (!is_done()) page_.next = cursor_.text();
         std::ranges::sort(page_.locks, {}, &LockStatus::key);
         return std::move(page_);
@@ -105,7 +112,9 @@ class Listing {
         }
         cursor_.of_scan = "0";
         cursor_.slot = static_cast<std::uint16_t>(master.owner().first_slot + 1);
-        if (is_last) go_to_next_server();
+        if (!is_last || !confirm_key_count()) return;
+        cursor_.end_server();
+        go_to_next_server();
     }
 
     /// Goes on with the search of `master`, and returns whether it is complete. Throws `MasterFailed`.
@@ -170,12 +179,29 @@ class Listing {
         owners_.reset();
     }
 
+    /// Whether the search of this server decides which keys of the others are left out.
+    [[nodiscard]] bool is_first_server() const { return leaves_out_repeats_ && cursor_.searched == 0; }
+
+    /// Returns whether the first server still has its keys. Otherwise, the list begins anew with another server.
+    [[nodiscard]] bool confirm_key_count() {
+        if (!is_first_server()) return true;
+        const KeyCounts counts{servers_, cursor_};
+        if (!counts.is_short(cursor_.server)) return true;
+        go_to(*counts.fullest());
+        return false;
+    }
+
     void go_to_next_server() {
-        cursor_ = {.server = cursor_.server + 1,
+        std::size_t next = 0;
+        while (next < servers_.size() && !cursor_.is_left(next)) ++next;
+        go_to(is_first_server() ? KeyCounts{servers_, cursor_}.fullest().value_or(next) : next);
+    }
+
+    void go_to(std::size_t server) {
+        cursor_ = {.server = server,
                    .skipped = cursor_.skipped,
                    .count = cursor_.count,
-                   .list = cursor_.list,
-                   .page = cursor_.page};
+                   .searched = cursor_.searched};
         owners_.reset();
     }
 
@@ -241,12 +267,15 @@ class Listing {
     }
 
     [[nodiscard]] Found sort_out(const std::vector<Reply>& keys) const {
-        Found found;
+        std::vector<std::string> names;
         for (const Reply& key : keys) {
-            if (key.text().size() <= servers_.key_prefix().size()) continue;
-            std::string name = key.text().substr(servers_.key_prefix().size());
-            if (is_redlock() && listed_.contains(cursor_, name)) continue;
-            if (!is_bookkeeping(key.text())) {
+            if (key.text().size() > servers_.key_prefix().size())
+                names.push_back(key.text().substr(servers_.key_prefix().size()));
+        }
+        if (leaves_out_repeats_) names = not_yet_found(servers_, cursor_, std::move(names));
+        Found found;
+        for (std::string& name : names) {
+            if (!is_bookkeeping(servers_.key_prefix() + name)) {
                 found.locks.push_back(std::move(name));
             } else if (name.ends_with(last_runs_suffix) && name != last_runs_suffix) {
                 found.jobs.push_back(std::move(name));
@@ -256,14 +285,9 @@ class Listing {
     }
 
     void add(const Found& found) {
-        for (const std::string& name : found.jobs) {
+        for (const std::string& name : found.jobs)
             page_.jobs.push_back(name.substr(0, name.size() - last_runs_suffix.size()));
-            if (is_redlock()) listed_.add(cursor_, name);
-        }
-        for (LockStatus& each : statuses_of(found.locks)) {
-            if (is_redlock()) listed_.add(cursor_, each.key);
-            page_.locks.push_back(std::move(each));
-        }
+        for (LockStatus& each : statuses_of(found.locks)) page_.locks.push_back(std::move(each));
     }
 
     /// Leaves out those that are no held lock, unless only names are wanted.
@@ -302,7 +326,7 @@ class Listing {
 
     const Servers& servers_;
     const ListOptions& options_;
-    ListedNames& listed_;
+    const bool leaves_out_repeats_;
     const std::string pattern_ = literally(servers_.key_prefix() + options_.prefix) + '*';
     Cursor cursor_;
     std::optional<std::vector<SlotOwner>> owners_;  // of the cursor's server

@@ -5,7 +5,6 @@
 #include <kunci/adapters/admin/types.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/engine/admin/breaker.hpp>
-#include <kunci/engine/admin/listed_names.hpp>
 #include <kunci/engine/admin/listing.hpp>
 #include <kunci/engine/admin/readings.hpp>
 #include <kunci/engine/admin/servers.hpp>
@@ -78,9 +77,8 @@ class Selector {
                             .page_size = 10'000,
                             .time_limit = std::chrono::milliseconds{200},
                             .names_only = true};
-        ListedNames listed;
         do {
-            LockPage page = Listing{servers_, options, listed}.read_page();
+            LockPage page = Listing{servers_, options, Listing::Repeated::listed}.read_page();
             for (LockStatus& each : page.locks) names.insert(std::move(each.key));
             options.cursor = std::move(page.next);
             keys_searched_ += page.keys_searched;

@@ -1,0 +1,89 @@
+#pragma once
+
+// Each server of a Redlock has the same locks, and a cursor has no room for their names. So a list leaves out the keys
+// that a server has which was searched before. That misses a lock if the server got its key back only afterwards, as
+// after a flush. Hence a list begins with the server that has the most keys.
+
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/detail/whole_number.hpp>
+#include <kunci/engine/admin/cursor.hpp>
+#include <kunci/engine/admin/servers.hpp>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace kunci::detail::admin {
+
+/// How many keys each server of a Redlock has now.
+class KeyCounts {
+  public:
+    /// It sends INFO and not DBSIZE, because a list needs that right anyway.
+    KeyCounts(const Servers& servers, const Cursor& cursor) : counts_(servers.size()) {
+        const std::vector<Outcomes> outcomes = servers.ask({Command{"INFO"}.add("keyspace")}, {});
+        for (std::size_t server = 0; server < servers.size(); ++server) {
+            const Outcome& info = outcomes[server].of_commands.front();
+            if (cursor.is_left(server) && !servers.error_in(server, info))
+                counts_[server] = keys_in(info.reply().text());
+        }
+    }
+
+    /// Among the servers that are left to search. Empty if none of them has told its count.
+    [[nodiscard]] std::optional<std::size_t> fullest() const {
+        const auto most = std::ranges::max_element(counts_);
+        if (!*most) return std::nullopt;
+        return static_cast<std::size_t>(most - counts_.begin());
+    }
+
+    /// Whether `server` lacks far more keys than the locks explain that are just being taken or released.
+    [[nodiscard]] bool is_short(std::size_t server) const {
+        constexpr std::uint64_t few = 16;
+        return counts_[server] && 2 * *counts_[server] + few < std::ranges::max(counts_);
+    }
+
+  private:
+    /// Each database has a line such as "db0:keys=12,expires=3".
+    [[nodiscard]] static std::uint64_t keys_in(std::string_view info) {
+        constexpr std::string_view field = ":keys=";
+        std::uint64_t sum = 0;
+        for (std::size_t at = info.find(field); at != std::string_view::npos; at = info.find(field)) {
+            info.remove_prefix(at + field.size());
+            sum += whole_number<std::uint32_t>(info.substr(0, info.find(','))).value_or(0);
+        }
+        return sum;
+    }
+
+    std::vector<std::optional<std::uint64_t>> counts_;
+};
+
+/// Returns those of `names` that no searched server has. It keeps a name if such a server does not answer.
+[[nodiscard]] inline std::vector<std::string> not_yet_found(const Servers& servers, const Cursor& cursor,
+                                                            std::vector<std::string> names) {
+    if (cursor.searched == 0) return names;
+    std::vector<Command> commands;
+    commands.reserve(names.size());
+    for (const std::string& name : names)
+        commands.push_back(Command{"PTTL"}.add_key(servers.key_prefix() + name));
+    std::vector<Outcomes> outcomes(servers.size(), {std::vector<Outcome>(names.size(), Fault{})});
+    servers.ask_again(outcomes, commands, {},
+                      [&](std::size_t server, std::size_t) { return cursor.was_searched(server); });
+
+    std::vector<std::string> kept;
+    for (std::size_t i = 0; i < names.size(); ++i) {
+        const auto has_key = [i](const Outcomes& each) {
+            const Outcome& ttl = each.of_commands[i];
+            return ttl.has_reply() && ttl.reply().is(Reply::Kind::integer) && ttl.reply().integer() >= -1;
+        };
+        if (std::ranges::none_of(outcomes, has_key)) kept.push_back(std::move(names[i]));
+    }
+    return kept;
+}
+
+}  // namespace kunci::detail::admin
