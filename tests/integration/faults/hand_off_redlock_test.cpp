@@ -9,6 +9,7 @@
 #include <chrono>
 #include <cstddef>
 #include <deque>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -57,6 +58,31 @@ TEST_F(HandOffRedlock, keeps_the_order_if_the_release_reaches_the_queue_before_t
     EXPECT_TRUE(holder.release(held));
     EXPECT_TRUE(waiters[0].gets_it());
     EXPECT_TRUE(waiters.are_served_in_order());
+}
+
+TEST_F(HandOffRedlock, gives_a_slow_waiter_its_turn_though_the_holder_tries_again_at_once) {
+    // A relay may have any port. By its name, it sorts behind the first node, which so keeps the queue.
+    std::deque<Relay> relays;
+    const auto client_behind_relays = [&](std::chrono::milliseconds delay) {
+        Names urls{nodes_[0].url()};
+        for (std::size_t i = 1; i < 3; ++i) {
+            relays.emplace_back(nodes_[i].port()).delay(Relay::Way::to_server, delay, delay);
+            urls.push_back(scheme() + "localhost:" + std::to_string(relays.back().port()));
+        }
+        return nodes_.client(urls);
+    };
+    auto worker = client_behind_relays(2ms);
+    std::optional<LockGuard> held = worker.lock("k", polling);
+    Queued<Quorum> waiters{nodes_[0]};
+    waiters.add(client_behind_relays(15ms), polling);
+    // A release may leave a gap, which the worker is welcome to.
+    for (int tenure = 0; held && tenure < 10; ++tenure) {
+        ASSERT_TRUE(poll_until([&] { return owner_on(nodes_[0]) == held->token().token(); }, in_the_end));
+        ASSERT_TRUE(held->release());
+        held = worker.try_lock("k", {.ttl = 5min});
+    }
+    EXPECT_FALSE(held);
+    EXPECT_TRUE(waiters[0].gets_it());
 }
 
 TEST_F(HandOffRedlock, queues_on_the_next_node_if_the_lowest_is_dead) {

@@ -614,4 +614,28 @@ TEST_CASE("a client of a Redlock that has handed over does not take the lock bac
     CHECK(stage.run() == Clients{0, 1, 2, 0});
 }
 
+TEST_CASE("the waiters of a Redlock get their turns beside a worker that tries again at once") {
+    const Duration distance_of_queue = GENERATE(0ms, 2ms, 30ms, 80ms);
+    Stage stage{3};
+    for (std::size_t client = 0; client < 3; ++client) stage.world.delay(client, 0, distance_of_queue);
+    for (std::size_t node = 1; node < 3; ++node) stage.world.delay(1, node, 1ms);  // it loses each race
+    stage.visit(0, 0s, 600ms, {.ttl = 1min}, 20);
+    stage.visit(1, 100ms, 100ms, waits(100ms));
+    const Clients order = stage.run();
+    CHECK(order.back() == 1);
+    CHECK(order.size() <= 4);
+}
+
+TEST_CASE(
+    "a worker that nobody waits for neither awaits a far server of its Redlock nor yields to an orphan "
+    "there") {
+    const bool has_orphan = GENERATE(false, true);
+    Stage stage{3};
+    stage.world.delay(0, 0, 30ms);
+    if (has_orphan) stage.world.server(0).command({"SET", "lock:k", "orphan", "EX", "60"});
+    stage.visit(0, 0s, 200ms, {.ttl = 1min}, 10);
+    REQUIRE(stage.run().size() == 10);
+    for (std::size_t turn = 1; turn < 10; ++turn) CHECK(stage.idle_before(turn) < 3 * round_trip);
+}
+
 }  // namespace kunci::testing::hand_off_stories_test

@@ -201,6 +201,24 @@ TEST(LockLoop, sends_one_command_for_a_refused_try_while_earlier_releases_only_e
     EXPECT_EQ(bench.nodes.sent, 1U);
 }
 
+TEST(LockLoop, sends_no_echoes_for_a_refused_try_of_a_redlock_whose_last_reply_is_only_late) {
+    LoopBench bench{3};
+    ASSERT_TRUE(bench.lock("warm-up", {.auto_refresh = false}));
+    for (const auto& each : bench.nodes.servers) {
+        each.command({"SET", "lock:k", "stranger"});
+        each.command({"SCRIPT", "LOAD", scripts::release.text});
+    }
+    bench.nodes.sent = 0;
+    bench.nodes.hanging = {2};
+    const auto call = std::make_shared<LoopBench::Call>();
+    bench.engine->acquire(call, "k", {}, {.may_be_held = true});
+    bench.pass(80ms);
+    EXPECT_TRUE(call->is_complete);
+    bench.nodes.hanging.clear();
+    bench.pass(20s);
+    EXPECT_EQ(bench.nodes.sent, 4U) << "three SETs, and one release on the late node";
+}
+
 TEST(LockLoop, does_not_let_a_caller_overtake_the_waiters_by_dropping_its_guard) {
     LoopBench bench;
     const auto tenure = bench.lock("k");

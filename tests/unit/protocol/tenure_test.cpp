@@ -247,11 +247,33 @@ TEST_F(TenureTest, remembers_its_failed_releases_though_the_background_has_a_cop
         refresh_under_way();  // it may revive a key, so the background must watch
         ASSERT_TRUE(tenure_.end(now_));
         EXPECT_EQ(release_everywhere(LeaseScript::unreachable()), LeaseRelease::unknown);
-        ASSERT_TRUE(tenure_.take_remains());
+        EXPECT_FALSE(tenure_.has_remains()) << "a release in the background would look like a loss";
         EXPECT_EQ(release_everywhere(LeaseScript::maybe_executed()), LeaseRelease::unknown);
+        ASSERT_TRUE(tenure_.take_remains());
+        EXPECT_EQ(release_everywhere(LeaseScript::unreachable()), LeaseRelease::unknown);
         // The key is gone, but a release of ours may have deleted it.
         EXPECT_EQ(release_everywhere(LeaseScript::integer(0)), LeaseRelease::released);
     }
+}
+
+TEST_F(TenureTest,
+       of_a_redlock_leaves_the_rest_to_the_background_when_its_holder_stops_repeating_the_release) {
+    LeaseScript s{{.nodes = 3, .ttl = 10s}};
+    s.lease.begin({});
+    for (const Request& each : s.requests()) {
+        if (each.node != 2) s.answer(each, LeaseScript::ok());
+    }
+    tenure_ = Tenure{std::move(s.lease)};
+    ASSERT_TRUE(tenure_.end(now_));
+    auto lease = tenure_.begin_release();
+    lease.release(now_, now_, false);
+    while (const auto request = lease.next_request(now_))
+        lease.on_outcome(request->node, request->id, LeaseScript::unreachable(), now_);
+    tenure_.end_release(std::move(lease));
+    EXPECT_TRUE(tenure_.take_remains().value().leaves_keys_to(tenure_.holder()));
+    tenure_.abandon(now_);
+    EXPECT_FALSE(tenure_.take_remains().value().leaves_keys_to(tenure_.holder()));
+    EXPECT_FALSE(tenure_.has_remains());
 }
 
 }  // namespace

@@ -134,6 +134,21 @@ TEST_F(SubmittingTest, leaves_out_what_nobody_waits_for_any_more) {
     EXPECT_EQ(server_.asked(), (std::vector<std::string>{"A", "D"}));
 }
 
+TEST_F(SubmittingTest, passes_on_a_reply_that_comes_after_its_caller_has_left) {
+    using detail::LateReply;
+    const auto late_reply =
+        std::make_shared<LateReply>([](const Reply&) noexcept { return LateReply::Result::granted; });
+    Command command{"A"};
+    command.set_late_reply(late_reply);
+    Connection::Calls{}.submit(connection_, command, clock_.now() + 1h, 0);
+    Connection::Calls calls;
+    submit(calls, "B");
+    EXPECT_EQ(late_reply->result(), LateReply::Result::unknown);
+    server_.let_answer(2);
+    EXPECT_EQ(next(calls), "B");
+    EXPECT_EQ(late_reply->result(), LateReply::Result::granted);
+}
+
 TEST_F(SubmittingTest, executes_what_found_the_connection_idle_though_it_is_withdrawn) {
     Connection::Calls calls;
     server_.let_answer(100);

@@ -67,6 +67,22 @@ TEST(AcquireVerbs, probe_before_the_first_set_with_a_token_that_holds_nothing) {
     EXPECT_EQ(s.lease.try_state(), LeaseTry::granted);
 }
 
+TEST(AcquireVerbs, ask_a_far_node_for_the_lock_once_a_quorum_has_passed_the_probe) {
+    LeaseScript s{
+        {.nodes = 3, .unprobed = detail::NodeSet::of(0) | detail::NodeSet::of(1) | detail::NodeSet::of(2)}};
+    s.lease.begin({.deadline = s.now + 1s});
+    for (const Outcome& outcome : {LeaseScript::integer(0), LeaseScript::taken()}) {
+        for (const auto& each : s.requests()) {
+            if (each.node != 0) s.answer(each, outcome);
+        }
+    }
+    s.wait_for_stragglers();
+    s.lease.forget_requests();
+    s.lease.restart_with("second");
+    s.lease.begin({.deadline = s.now + 1s});
+    EXPECT_EQ(s.requests().at(0).verb, Verb::claim);
+}
+
 // No Redis answers so, but a user's test double may.
 TEST(AcquireVerbs, probe_that_is_answered_with_yes_is_not_repeated) {
     LeaseScript s{{.unprobed = detail::NodeSet::all()}};

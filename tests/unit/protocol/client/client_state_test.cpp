@@ -25,9 +25,10 @@ void probe(ClientState& client, std::size_t replies) {
     LeaseScript script{client.terms_of({})};
     script.lease.begin({});
     for (const Request& request : script.requests()) {
-        if (request.verb == Verb::probe && request.node < replies)
-            script.answer(request, LeaseScript::integer(0));
+        const bool has_reply = request.verb == Verb::probe && request.node < replies;
+        script.answer(request, has_reply ? LeaseScript::integer(0) : LeaseScript::unreachable());
     }
+    for (const Request& request : script.requests()) script.answer(request, LeaseScript::unreachable());
     client.learn_from(script.lease);
 }
 

@@ -86,6 +86,26 @@ TEST(OwedReleasesTest, an_unanswered_command_and_a_key_on_a_minority_are_always_
     EXPECT_EQ(owed_if(released({done, done, LeaseScript::unreachable()})), "there gone unaware");
 }
 
+TEST(OwedReleasesTest,
+     a_holder_that_may_repeat_its_release_keeps_the_nodes_that_can_still_tell_it_of_a_loss) {
+    const auto released_in_background = [](const Outcome& on_second_node, HolderIs holder) {
+        Lease lease = tried({LeaseScript::ok(), LeaseScript::ok(), std::nullopt});
+        lease.forget_requests();
+        lease.release(origin, origin, false);
+        OwedReleases owed{1s};
+        owed.add(answered(lease, {LeaseScript::unreachable(), on_second_node, LeaseScript::unreachable()}),
+                 holder, origin);
+        Lease copy = owed.take_new().begin()->second;
+        std::vector<NodeIndex> nodes;
+        while (const auto request = copy.next_request(origin)) nodes.push_back(request->node);
+        return nodes;
+    };
+    using Nodes = std::vector<NodeIndex>;
+    EXPECT_EQ(released_in_background(LeaseScript::unreachable(), HolderIs::there), Nodes{2});
+    EXPECT_EQ(released_in_background(LeaseScript::maybe_executed(), HolderIs::there), (Nodes{1, 2}));
+    EXPECT_EQ(released_in_background(LeaseScript::unreachable(), HolderIs::gone), (Nodes{0, 1, 2}));
+}
+
 TEST(OwedReleasesTest, a_lease_is_handed_over_once_and_released_for_one_ttl) {
     OwedReleases owed{1s};
     ASSERT_TRUE(owed.add(refreshing(), HolderIs::gone, origin));

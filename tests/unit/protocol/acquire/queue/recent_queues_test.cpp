@@ -22,6 +22,17 @@ TEST(RecentQueuesTest, gives_each_ticket_once) {
     }
 }
 
+TEST(RecentQueuesTest, names_the_node_of_a_hand_over_for_a_moment_and_only_for_a_lock_with_a_recent_queue) {
+    RecentQueues recent;
+    recent.note("k", 7, origin);
+    EXPECT_FALSE(recent.node_of_hand_over("k", origin));
+    for (const char* key : {"k", "lone"}) recent.note_hand_over(key, 2, origin + 4s);
+    EXPECT_FALSE(recent.node_of_hand_over("lone", origin + 4s));
+    EXPECT_EQ(recent.node_of_hand_over("k", origin + 4s + 49ms), 2U);
+    EXPECT_FALSE(recent.node_of_hand_over("k", origin + 4s + 50ms));
+    EXPECT_EQ(recent.take("k", origin + 4s).value().ticket, 7) << "the note stays for the next wait";
+}
+
 TEST(RecentQueuesTest, keeps_the_ticket_of_one_thread_when_another_hands_over) {
     RecentQueues recent;
     recent.note("k", 7, origin);

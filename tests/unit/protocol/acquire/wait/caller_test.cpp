@@ -102,6 +102,21 @@ TEST(LoneCaller, outlasts_an_unknown_error_only_without_a_limit_and_on_a_server_
     EXPECT_EQ(limited.asked.size() + new_client.asked.size() + forbidden.asked.size(), 3U);
 }
 
+TEST(LoneCaller, of_a_redlock_leaves_no_releases_while_it_backs_off_from_an_unknown_error) {
+    for (const std::size_t sound_nodes : {0U, 1U}) {
+        Attempt standby{Duration::max(), 50ms, {.nodes = 3, .ttl = 10s}};
+        standby.server_has_worked = true;
+        const auto server = [&](const Request& request, TimePoint now) {
+            if (request.node >= sound_nodes && now < standby.start + 1min)
+                return LeaseScript::error("ERR quota");
+            return request.verb == Verb::set ? LeaseScript::ok() : LeaseScript::claimed();
+        };
+        EXPECT_EQ(standby.run(server), Result::granted);
+        EXPECT_LE(standby.asked.size(), 3 * 20U);
+        EXPECT_TRUE(standby.given_back.empty());
+    }
+}
+
 TEST(LoneCaller, waits_exactly_as_long_as_it_was_told) {
     for (const Duration wait : {Duration{1ms}, Duration{30ms}, Duration{333ms}, Duration{1s}}) {
         Attempt a{wait};

@@ -277,7 +277,17 @@ TEST_F(HandOffTest, a_redlock_gives_back_a_failed_turn_and_returns_later_with_a_
 
     process_.tell("turn");
     waiter.poll(only_queue_node);
-    EXPECT_EQ(process_.given_back.size(), 2U) << "a wait keeps its turn only once";
+    EXPECT_EQ(process_.given_back.size(), 2U) << "a wait keeps only one turn for each holder";
+}
+
+TEST_F(HandOffTest, a_redlock_keeps_another_turn_once_the_holder_has_the_node_of_the_queue) {
+    QuorumWait wait{Waiter::three_nodes};
+    const auto keeps_turn = [&] { return wait.keep_turn(1ms, 1s, process_.now += 1s); };
+    EXPECT_EQ(keeps_turn(), 1ms);
+    wait.note_try(false, false, true, process_.now);
+    EXPECT_FALSE(keeps_turn());
+    wait.note_try(true, false, true, process_.now);
+    EXPECT_EQ(keeps_turn(), 1ms);
 }
 
 TEST_F(HandOffTest, a_redlock_returns_soon_after_a_failed_turn_even_with_a_long_retry_interval) {
