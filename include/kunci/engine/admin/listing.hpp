@@ -61,8 +61,10 @@ class Listing {
         do {
             take_step();
         } while (!is_done() && size() < options_.page_size && SteadyClock::now() < ends_at);
-        if (!is_done()) static_cast<void>(confirm_key_count());
-        if (!is_done()) page_.next = cursor_.text();
+        if (!is_done()) {
+            static_cast<void>(confirm_key_count());  // the keys may be back before the next page
+            page_.next = cursor_.text();
+        }
         std::ranges::sort(page_.locks, {}, &LockStatus::key);
         return std::move(page_);
     }
