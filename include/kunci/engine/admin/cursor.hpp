@@ -106,10 +106,11 @@ struct Cursor {
             return false;
         searched = searched_in_order();
         if (rest.empty()) return true;
-        std::uint32_t unused = 0;
-        if (!(take(unused, '.') && take(unused, '.') && take(run, '.') && take(layout, '.') &&
-              take(repeats, '.') && take(order, '.')))
-            return false;
+        std::uint32_t list_of_0_6_0 = 0;
+        std::uint32_t page_of_0_6_0 = 0;
+        for (std::uint32_t* each : {&list_of_0_6_0, &page_of_0_6_0, &run, &layout, &repeats, &order}) {
+            if (!take(*each, '.')) return false;
+        }
         return rest.empty() || (take(searched, '.') && rest.empty());
     }
 
