@@ -243,12 +243,25 @@ TEST(AdminList, shows_each_lock_and_job_of_a_sound_redlock_once_whoever_reads_th
     }
 }
 
+TEST(AdminList, shows_a_lock_whose_place_on_a_searched_server_a_rival_has_taken_since) {
+    std::array<RedisServer, 3> servers;
+    fill(servers[0], "cache:", 1000);
+    fill(servers[1], "lock:", 100);
+    const Names held = fill(servers[2], "lock:", 100);
+    const LockAdmin admin{{servers[0].url(), servers[1].url(), servers[2].url()}, unhurried};
+    const LockPage first = admin.list({.page_size = 10});
+    for (const std::string& name : held) servers[0].command({"SET", "lock:" + name, "rival", "EX", "60"});
+    Names listed = names_in(admin, {.cursor = first.next, .page_size = 10});
+    for (const LockStatus& each : first.locks) listed.insert(each.key);
+    EXPECT_EQ(listed, held);
+}
+
 TEST(AdminList, reads_each_lock_of_a_redlock_once) {
     std::array<RedisServer, 3> servers;
     Names held;
     for (const RedisServer& each : servers) held = fill(each, "lock:", 1000);
     EXPECT_EQ(names_in(LockAdmin{{servers[0].url(), servers[1].url(), servers[2].url()}, unhurried}), held);
-    EXPECT_LE(servers[0].executed("get"), 3000U) << "two by itself, and one in the script of the holders";
+    EXPECT_LE(servers[0].executed("pttl"), 2000U) << "one by itself, and one in the script of the holders";
 }
 
 TEST(AdminList, keeps_a_page_small_where_many_locks_follow_many_other_keys) {

@@ -1,7 +1,7 @@
 #pragma once
 
 // Each server of a Redlock has the same locks, and a cursor has no room for their names. So a list leaves out the keys
-// that a server has which was searched before. That misses a lock if the server got its key back only afterwards, as
+// that a searched server has too. That misses a lock if the server got its key back only afterwards, as
 // after a flush. Hence a list begins with the server that has the most keys.
 
 #include <kunci/connection/command.hpp>
@@ -63,25 +63,34 @@ class KeyCounts {
     std::vector<std::optional<std::uint64_t>> counts_;
 };
 
-/// Returns those of `names` that no searched server has. It keeps a name if such a server does not answer.
+/// Returns those of `names` for which no searched server has the same value as the cursor's server. Another value may be
+/// that of a rival's try, which the search has not seen. It keeps a name if a server does not answer.
 [[nodiscard]] inline std::vector<std::string> not_yet_found(const Servers& servers, const Cursor& cursor,
                                                             std::vector<std::string> names) {
     if (cursor.searched == 0) return names;
     std::vector<Command> commands;
     commands.reserve(names.size());
     for (const std::string& name : names)
-        commands.push_back(Command{"PTTL"}.add_key(servers.key_prefix() + name));
+        commands.push_back(Command{"GET"}.add_key(servers.key_prefix() + name));
     std::vector<Outcomes> outcomes(servers.size(), {std::vector<Outcome>(names.size(), Fault{})});
-    servers.ask_again(outcomes, commands, {},
-                      [&](std::size_t server, std::size_t) { return cursor.was_searched(server); });
+    servers.ask_again(outcomes, commands, {}, [&](std::size_t server, std::size_t) {
+        return server == cursor.server || cursor.was_searched(server);
+    });
 
+    // The value of a shared lock is the error WRONGTYPE.
+    const auto was_found = [&](std::size_t name) {
+        const Outcome& here = outcomes[cursor.server].of_commands[name];
+        if (servers.error_in(cursor.server, here)) return false;
+        for (std::size_t server = 0; server < servers.size(); ++server) {
+            const Outcome& there = outcomes[server].of_commands[name];
+            if (cursor.was_searched(server) && there.has_reply() && there.reply() == here.reply())
+                return true;
+        }
+        return false;
+    };
     std::vector<std::string> kept;
     for (std::size_t i = 0; i < names.size(); ++i) {
-        const auto has_key = [i](const Outcomes& each) {
-            const Outcome& ttl = each.of_commands[i];
-            return ttl.has_reply() && ttl.reply().is(Reply::Kind::integer) && ttl.reply().integer() >= -1;
-        };
-        if (std::ranges::none_of(outcomes, has_key)) kept.push_back(std::move(names[i]));
+        if (!was_found(i)) kept.push_back(std::move(names[i]));
     }
     return kept;
 }
