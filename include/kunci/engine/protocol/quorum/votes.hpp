@@ -129,6 +129,16 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
     return algo::any_of(nodes, [](const LeaseNode& node) { return node.exchange.said(Verdict::Answer::no); });
 }
 
+/// Whether each node has refused the try, has replied with an error, or was not reached. Any other node may be working and
+/// have our key, which must not keep others from a quorum during a long pause.
+[[nodiscard]] inline bool grants_nowhere(const LeaseNodes& nodes) {
+    return algo::all_of(nodes, [](const LeaseNode& node) {
+        const bool is_silent =
+            node.exchange.said(Verdict::Answer::unknown) && !node.exchange.verdict().in_reply;
+        return node.answered() && !node.has_key() && !is_silent;
+    });
+}
+
 /// Whether a plain SET was refused in the last try. That reply does not give the TTL of the holder's key.
 [[nodiscard]] inline bool set_was_refused(const LeaseNodes& nodes) {
     return algo::any_of(nodes, [](const LeaseNode& node) {

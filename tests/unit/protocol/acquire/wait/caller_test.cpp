@@ -102,7 +102,7 @@ TEST(LoneCaller, outlasts_an_unknown_error_only_without_a_limit_and_on_a_server_
     EXPECT_EQ(limited.asked.size() + new_client.asked.size() + forbidden.asked.size(), 3U);
 }
 
-TEST(LoneCaller, of_a_redlock_leaves_no_releases_while_it_backs_off_from_an_unknown_error) {
+TEST(LoneCaller, of_a_redlock_that_backs_off_from_an_unknown_error_gives_back_only_a_round_with_a_grant) {
     for (const std::size_t sound_nodes : {0U, 1U}) {
         Attempt standby{Duration::max(), 50ms, {.nodes = 3, .ttl = 10s}};
         standby.server_has_worked = true;
@@ -113,7 +113,7 @@ TEST(LoneCaller, of_a_redlock_leaves_no_releases_while_it_backs_off_from_an_unkn
         };
         EXPECT_EQ(standby.run(server), Result::granted);
         EXPECT_LE(standby.asked.size(), 3 * 20U);
-        EXPECT_TRUE(standby.given_back.empty());
+        EXPECT_EQ(standby.given_back.size(), sound_nodes == 0 ? 0 : standby.asked.size() / 3 - 1);
     }
 }
 

@@ -18,6 +18,7 @@
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/quorum/split_votes.hpp>
+#include <kunci/engine/protocol/quorum/votes.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
@@ -140,8 +141,8 @@ class Caller {
             split_votes_.note(lease_.vote_was_split(), time_for_step(), policy_.retry_interval, jitter_);
         end_attempt();
         // The key may be ours. It would refuse every other token. A Redlock takes a new token for each round, but not
-        // while it backs off: each round would leave a release, which is repeated every second.
-        const bool keeps_token = !lease_.tries_in_rounds() || backs_off();
+        // while it backs off from all nodes: each round would leave a release, which is repeated every second.
+        const bool keeps_token = !lease_.tries_in_rounds() || (backs_off() && grants_nowhere(lease_.nodes()));
         if (found() == LeaseTry::failed && keeps_token && lease_.may_hold_a_key())
             try_again(end_of_rest(policy_.retry_interval));
     }
