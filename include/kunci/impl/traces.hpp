@@ -29,6 +29,9 @@ class NodeSet {
         return set;
     }
 
+    /// For positions that refer to another order of the nodes.
+    [[nodiscard]] NodeSet all_if_any() const noexcept { return empty() ? *this : all(); }
+
     [[nodiscard]] bool meets(NodeSet other) const noexcept { return (bits_ & other.bits_) != 0; }
     [[nodiscard]] bool has(std::size_t node) const noexcept { return (bits_ >> node & 1U) != 0; }
     void add(std::size_t node) noexcept { bits_ |= std::uint32_t{1} << node; }
@@ -69,9 +72,10 @@ struct Traces {
     /// mean nothing: no node is certain or absent, and a doubt about one node applies to all.
     [[nodiscard]] Traces for_nodes(std::uint64_t id) const {
         if (id == nodes_id) return *this;
-        const auto anywhere = [](NodeSet some) { return some.empty() ? some : NodeSet::all(); };
-        return {
-            .nodes_id = id, .in_doubt = anywhere(in_doubt), .asked_again = anywhere(asked_again), .ttl = ttl};
+        return {.nodes_id = id,
+                .in_doubt = in_doubt.all_if_any(),
+                .asked_again = asked_again.all_if_any(),
+                .ttl = ttl};
     }
 };
 
@@ -83,7 +87,8 @@ struct KnownToken {
     Duration first_ttl{0};            ///< The ttl of the acquire. 0 if unknown.
     Duration lock_delay{0};           ///< That of the acquire.
     std::uint64_t fencing_token = 0;  ///< Its `FencingToken::value()`.
-    bool release_in_doubt = false;    ///< An earlier release got no reply.
+    /// The nodes of `traces` where a release that has failed may have removed the key.
+    NodeSet release_in_doubt = {};
     bool is_spent = false;    ///< A release was attempted, so the token must never hold the lock again.
     bool was_queued = false;  ///< The acquire has had a place in the queue of waiters.
 
@@ -92,7 +97,7 @@ struct KnownToken {
     /// Records a release with a certain result.
     void note_released() noexcept {
         valid_until = (TimePoint::min)();
-        release_in_doubt = false;
+        release_in_doubt = {};
     }
 };
 

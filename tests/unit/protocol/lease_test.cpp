@@ -496,8 +496,9 @@ TEST(Lease, of_a_known_token_knows_its_lost_release_by_the_tokens_validity) {
         EXPECT_EQ(s.lease.release_state(), known ? Release::released : Release::unknown);
     }
     LeaseScript again{ten_seconds};
-    again.lease.release_known(again.now, again.now + 1s,
-                              {.valid_until = again.now + 5s, .release_in_doubt = true});
+    again.lease.release_known(
+        again.now, again.now + 1s,
+        {.valid_until = again.now + 5s, .release_in_doubt = kunci::detail::NodeSet::of(0)});
     again.answer(again.request(), LeaseScript::integer(0));
     EXPECT_EQ(again.lease.release_state(), Release::released);
 }

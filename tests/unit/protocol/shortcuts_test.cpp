@@ -219,7 +219,8 @@ TEST(PlainRefresh, does_not_fit_after_an_unanswered_command) {
 }
 
 KnownToken random_token(Choices& choices) {
-    KnownToken known{.release_in_doubt = choices.flip()};
+    KnownToken known{.release_in_doubt =
+                         choices.flip() ? kunci::detail::NodeSet::of(0) : kunci::detail::NodeSet{}};
     if (choices.flip()) known.valid_until = started + choices.time() - 1s;
     if (choices.flip()) known.taken_until = started + choices.time() - 1s;
     for (auto* nodes : {&known.traces.absent, &known.traces.in_doubt, &known.traces.asked_again}) {

@@ -51,8 +51,9 @@ using kunci::detail::KnownToken;
 /// retrying until then.
 inline void learn_from_release(KnownToken& token, const Result& result) {
     if (!result.failure) return token.note_released();
-    token.release_in_doubt |=
-        result.failure->may_have_released || group_of(result.failure->code) == Errc::maybe_executed;
+    const kunci::detail::NodeSet nodes = result.failure->may_have_released;
+    const bool is_same_order = result.failure->nodes_id == token.traces.nodes_id;
+    token.release_in_doubt = token.release_in_doubt | (is_same_order ? nodes : nodes.all_if_any());
 }
 
 /// Updates `token` with the results of a refresh, even if the refresh failed as a whole. If any node refused,

@@ -285,9 +285,9 @@ class Lease {
         return release_state_ == Release::released || release_state_ == Release::not_ours;
     }
 
-    /// Whether a release with an unknown outcome may have removed a key.
-    [[nodiscard]] bool release_is_in_doubt() const {
-        return algo::any_of(nodes_, [](const LeaseNode& node) { return node.key.release_pending(); });
+    /// The nodes where a release has removed the key, or may have.
+    [[nodiscard]] kunci::detail::NodeSet maybe_released_nodes() const {
+        return nodes_that(&LeaseNode::may_be_released);
     }
 
     /// The nodes that have refused the last try, and those that have granted it.
@@ -451,7 +451,7 @@ class Lease {
     void remember(const KnownToken& token, TimePoint now) {
         for (NodeIndex i = 0; i < nodes_.size(); ++i) {
             KeyRecord& key = nodes_[i].key;
-            key = KeyRecord{token.traces, i, token.release_in_doubt};
+            key = KeyRecord{token.traces, i, token.release_in_doubt.has(i)};
             nodes_[i].had_it_last = now < token.valid_until && key.is(KeyRecord::KeyState::ours);
             if (!token.traces.late_replies.empty())
                 nodes_[i].late_replies = LateReplies{token.traces.late_replies[i]};

@@ -34,8 +34,9 @@ struct Failure {
     std::optional<std::chrono::milliseconds> holder_ttl = std::nullopt;
     std::size_t attempts = 0;
     Error::Nodes nodes = {};
-    /// A command of this release may have been executed, whatever `code` is.
-    bool may_have_released = false;
+    /// Where this release may have removed the key, whatever `code` is.
+    kunci::detail::NodeSet may_have_released = {};
+    std::uint64_t nodes_id = 0;  ///< See `Traces::nodes_id`.
 };
 
 /// The result of a release or a refresh.
@@ -161,7 +162,8 @@ inline constexpr std::string_view words_of_fork = "this process was forked, and 
 [[nodiscard]] inline Result result_of_release(const Lease& lease, const AddressOf& address_of) {
     if (lease.release_is_certain()) return {.was_ours = lease.release_state() == LeaseRelease::released};
     Failure failure = failure_of_release(lease, address_of);
-    failure.may_have_released = lease.release_is_in_doubt();
+    failure.may_have_released = lease.maybe_released_nodes();
+    failure.nodes_id = lease.terms().nodes_id;
     return {.failure = std::move(failure)};
 }
 

@@ -176,6 +176,10 @@ struct LeaseNode {
         return !key.touched() || exchange.said(Verdict::Answer::no);
     }
 
+    [[nodiscard]] bool may_be_released() const {
+        return key.is(KeyRecord::KeyState::released) || key_without_answer().release_pending();
+    }
+
     /// Whether the key may be there, and the node has yet to answer the release.
     [[nodiscard]] bool is_unreleased() const { return key.may_exist() && !answered() && !pace.echoing(); }
 

@@ -125,9 +125,8 @@ class QuorumVote final : public Vote {
             stragglers_.wait_for_all();
             return LeaseRelease::pending;
         }
-        // The keys that a failed round leaves behind would block the next round.
-        const auto worth = was_granted_ ? Stragglers::Worth::cleaning_up : Stragglers::Worth::votes;
-        return waits_for_stragglers(nodes, worth, now) ? LeaseRelease::pending : result;
+        return waits_for_stragglers(nodes, worth_after_release(nodes, result), now) ? LeaseRelease::pending
+                                                                                    : result;
     }
 
     [[nodiscard]] const Verdict& verdict(const LeaseNodes& nodes) const override {
@@ -310,6 +309,18 @@ class QuorumVote final : public Vote {
         // Under contention, each refusal that is not awaited costs extra commands to clean up.
         const bool others_ask = state == LeaseTry::refused || !earlier_rounds_.is_empty();
         return others_ask ? Stragglers::Worth::cleaning_up : Stragglers::Worth::nothing;
+    }
+
+    /// The same for a release whose `result` counts each silent node as still having its key.
+    [[nodiscard]] Stragglers::Worth worth_after_release(const LeaseNodes& nodes, LeaseRelease result) const {
+        // The keys that a failed round leaves behind would block the next round.
+        if (!was_granted_) return Stragglers::Worth::votes;
+        // If one node has lost its key, a silent node may have lost its key too.
+        const auto has_lost_key = [](const LeaseNode& node) {
+            return node.had_it_last && node.voted_no() && !node.may_be_released();
+        };
+        const bool may_be_lost = result == LeaseRelease::released && algo::any_of(nodes, has_lost_key);
+        return may_be_lost ? Stragglers::Worth::reasons : Stragglers::Worth::cleaning_up;
     }
 
     /// Whether an operation that is decided still waits for the remaining nodes.

@@ -24,7 +24,7 @@ class Stragglers {
         refusals,     ///< The same, for a caller that is in no hurry.
         votes,        ///< The other nodes disagree, so these replies may decide the vote.
         veto,         ///< A try has its quorum, but the node of the queue may know of a waiter.
-        reasons,      ///< Too many nodes have failed, and the error lists each node's reply.
+        reasons,      ///< Nodes have failed or lost the key, and the result depends on each node's reply.
     };
 
     /// Resets the wait for the next operation.
