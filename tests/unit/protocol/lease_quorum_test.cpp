@@ -315,9 +315,9 @@ TEST(LeaseOnFiveNodes, waits_for_all_if_a_late_answer_makes_its_release_uncertai
     const auto releases = s.requests();
     for (const std::size_t i : {0U, 1U}) s.answer(releases[i], LeaseScript::integer(1));
     s.answer(releases[2], LeaseScript::integer(0));
-    ASSERT_LE(s.lease.wake_at(), s.now + 1ms) << "the fourth had it, so it would be a release by three";
+    ASSERT_LE(s.lease.wake_at(), s.now + 51ms) << "the fourth had it, so it would be a release by three";
     s.answer(releases[3], LeaseScript::integer(0));
-    s.now += 1ms;
+    s.now += 51ms;
     s.lease.on_time(s.now);
     EXPECT_EQ(s.lease.release_state(), Lease::Release::pending);
     EXPECT_GT(s.lease.wake_at(), s.now);

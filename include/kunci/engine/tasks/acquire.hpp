@@ -318,6 +318,7 @@ class Acquire final : protocol::Caller::Owner {
         leave_line(m);
         if (m.caller.has_waited()) client_.state.note_position_in_queue();
         client_.state.learn_from(m.lease);
+        if (m.caller.yields_to_turn()) client_.lines.note_veto(key_.view());
         if (m.caller.is_refused() && !m.caller.shows_intent())
             client_.lines.repeated_tries().note_refusal(key_, now());
     }

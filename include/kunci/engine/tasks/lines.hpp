@@ -206,6 +206,9 @@ class Lines {
         return recent_.node_of_hand_over(key, now);
     }
 
+    /// Call when that node has vetoed a try, which shows that others want the lock.
+    void note_veto(std::string_view key) { recent_.note(key, 0, clock_.now()); }
+
     [[nodiscard]] protocol::RepeatedTries& repeated_tries() { return repeated_tries_; }
 
     /// Makes the next wait for this lock start at the front of its line and of its queue.
@@ -223,8 +226,8 @@ class Lines {
     /// The same, if the release that `lease` has ended may have freed the lock.
     void note_release(const protocol::Lease& lease) {
         if (protocol::may_have_handed_over(lease)) recent_.note(lease.key().view(), 0, clock_.now());
-        if (const auto node = protocol::node_of_hand_over(lease))
-            recent_.note_hand_over(lease.key().view(), *node, clock_.now());
+        if (lease.terms().nodes > 1)
+            recent_.note_release(lease.key().view(), protocol::node_of_hand_over(lease), clock_.now());
         if (lease.release_state() != protocol::LeaseRelease::not_ours)
             note_release(lease.key().view(), protocol::has_handed_over(lease));
     }

@@ -16,15 +16,16 @@ namespace kunci::protocol::repeated_release_test {
 using namespace std::chrono_literals;
 using test::LeaseScript;
 
-/// A token that the first two of three nodes have granted.
+/// A token that the first two of three nodes have granted. The third was not awaited.
 class RepeatedRelease : public ::testing::Test {
   protected:
     RepeatedRelease() {
         LeaseScript s{client_.terms_of({})};
         s.lease.begin({});
         for (const Request& each : s.requests()) s.answer(each, LeaseScript::integer(0));  // the probes
-        for (const Request& each : s.requests())
-            s.answer(each, each.node < 2 ? LeaseScript::ok() : LeaseScript::taken());
+        for (const Request& each : s.requests()) {
+            if (each.node < 2) s.answer(each, LeaseScript::ok());
+        }
         kunci::detail::TokenAccess::known(token_) = known_token_of(s.lease);
     }
 

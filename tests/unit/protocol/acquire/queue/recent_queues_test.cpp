@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <optional>
 #include <string>
 
 namespace kunci::protocol::recent_queues_test {
@@ -22,15 +23,31 @@ TEST(RecentQueuesTest, gives_each_ticket_once) {
     }
 }
 
-TEST(RecentQueuesTest, names_the_node_of_a_hand_over_for_a_moment_and_only_for_a_lock_with_a_recent_queue) {
+TEST(RecentQueuesTest, names_the_node_of_a_hand_over_for_a_second_and_only_for_a_lock_with_a_recent_queue) {
     RecentQueues recent;
     recent.note("k", 7, origin);
     EXPECT_FALSE(recent.node_of_hand_over("k", origin));
-    for (const char* key : {"k", "lone"}) recent.note_hand_over(key, 2, origin + 4s);
-    EXPECT_FALSE(recent.node_of_hand_over("lone", origin + 4s));
-    EXPECT_EQ(recent.node_of_hand_over("k", origin + 4s + 49ms), 2U);
-    EXPECT_FALSE(recent.node_of_hand_over("k", origin + 4s + 50ms));
-    EXPECT_EQ(recent.take("k", origin + 4s).value().ticket, 7) << "the note stays for the next wait";
+    for (const char* key : {"k", "lone"}) recent.note_release(key, 2, origin + 1s);
+    EXPECT_FALSE(recent.node_of_hand_over("lone", origin + 1s));
+    recent.note("k", 0, origin + 1500ms);
+    EXPECT_EQ(recent.node_of_hand_over("k", origin + 1999ms), 2U);
+    EXPECT_FALSE(recent.node_of_hand_over("k", origin + 2s));
+    EXPECT_EQ(recent.take("k", origin + 2s).value().ticket, 7) << "the note stays for the next wait";
+}
+
+TEST(RecentQueuesTest, assumes_a_hand_over_for_two_releases_after_a_note_unless_the_queue_was_empty) {
+    RecentQueues recent;
+    const auto assumes_one = [&](std::optional<NodeIndex> node) {
+        recent.note_release("k", node, origin);
+        return recent.node_of_hand_over("k", origin).has_value();
+    };
+    for (int notes = 0; notes < 2; ++notes) {
+        recent.note("k", 0, origin);
+        EXPECT_TRUE(assumes_one(0));
+        EXPECT_FALSE(assumes_one(std::nullopt));
+        EXPECT_TRUE(assumes_one(0));
+        EXPECT_FALSE(assumes_one(0));
+    }
 }
 
 TEST(RecentQueuesTest, keeps_the_ticket_of_one_thread_when_another_hands_over) {

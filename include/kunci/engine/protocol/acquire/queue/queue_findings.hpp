@@ -37,7 +37,6 @@ namespace kunci::protocol {
 /// has had its key there, so the next key on that node is no orphan.
 [[nodiscard]] inline std::optional<NodeIndex> node_of_hand_over(const Lease& lease) {
     const LeaseNodes& nodes = lease.nodes();
-    if (nodes.size() == 1) return std::nullopt;
     for (NodeIndex i = 0; i < nodes.size(); ++i) {
         if (nodes[i].exchange.verdict().handed_over) return i;
     }

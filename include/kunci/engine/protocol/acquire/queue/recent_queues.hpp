@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/engine/protocol/acquire/wait/times.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/time.hpp>
 
@@ -35,10 +34,13 @@ class RecentQueues {
         const std::size_t hash = hash_of(key);
         Note* note = find(hash, now);
         if (note != nullptr && ticket == 0) ticket = note->ticket;
-        if (note == nullptr) note = &oldest();
+        if (note == nullptr) {
+            note = &oldest();
+            note->turn_until = (TimePoint::min)();
+        }
         note->hash = hash;
         note->ticket = ticket;
-        note->turn_until = (TimePoint::min)();
+        note->hand_overs_left = hand_overs_of_a_note;
         until_ = note->until = saturating_add(now, recent_for);
     }
 
@@ -52,13 +54,17 @@ class RecentQueues {
         return RecentQueue{ticket, recent_for - (until - now)};
     }
 
-    /// Call after a release of a Redlock that gives a waiter its turn on `node`, if anybody waits. That is assumed for as
-    /// long as the lock has a note.
-    void note_hand_over(std::string_view key, NodeIndex node, TimePoint now) {
+    /// Call after each release of a Redlock. `node`: where it gives a waiter its turn, if anybody waits. That is assumed
+    /// for the first releases after a note.
+    void note_release(std::string_view key, std::optional<NodeIndex> node, TimePoint now) {
         Note* note = find(key, now);
         if (note == nullptr) return;
-        note->node_of_turn = node;
-        note->turn_until = saturating_add(now, wait::moment);
+        const bool hands_over = node && note->hand_overs_left > 0;
+        if (hands_over) {
+            --note->hand_overs_left;
+            note->node_of_turn = *node;
+        }
+        note->turn_until = hands_over ? saturating_add(now, turn_lasts) : (TimePoint::min)();
     }
 
     /// Returns the node of a hand-over whose waiter may not have claimed its turn yet.
@@ -74,10 +80,15 @@ class RecentQueues {
         std::atomic<std::size_t> hash{0};
         std::atomic<std::int64_t> ticket{0};
         std::atomic<TimePoint> until{(TimePoint::min)()};
+        std::atomic<int> hand_overs_left{0};
         std::atomic<NodeIndex> node_of_turn{0};
         std::atomic<TimePoint> turn_until{(TimePoint::min)()};
     };
 
+    // The first may leave a gap, and only the second give a turn.
+    static constexpr int hand_overs_of_a_note = 2;
+    // As long as a reservation usually does.
+    static constexpr Duration turn_lasts = std::chrono::seconds{1};
     // The subscription stays open for as long.
     static constexpr Duration recent_for = std::chrono::seconds{5};
 

@@ -159,9 +159,8 @@ class Caller {
         const bool is_in_own_way = split_pause_ && is_token_spent();
         const kunci::detail::NodeSet nodes =
             lease_.refusing_nodes() | (is_in_own_way ? lease_.granting_nodes() : kunci::detail::NodeSet{});
-        const bool yields_turn = history_.handed_over_on && lease_.was_vetoed();
         const bool was_in_own_way =
-            is_refused && std::exchange(history_.owed_on, {}).meets(nodes) && !yields_turn;
+            is_refused && std::exchange(history_.owed_on, {}).meets(nodes) && !yields_to_turn();
         // A line hears of each release, so its callers need not await the earlier ones.
         const bool follows = is_in_own_way || (was_in_own_way && policy_.once());
         if (is_token_spent() || lease_.tries_in_rounds() || has_token_of_entry())
@@ -336,6 +335,8 @@ class Caller {
         return (hands_over() || needs_position) && !hand_over_is_forbidden(lease_) &&
                LockCommands::has_queue(lease_.key().view());
     }
+    /// Whether the last try was vetoed by the node on which its client had handed over.
+    [[nodiscard]] bool yields_to_turn() const { return history_.handed_over_on && lease_.was_vetoed(); }
     [[nodiscard]] bool shows_intent() const { return history_.shows_intent; }
     [[nodiscard]] const RetryPolicy& retry_policy() const { return policy_; }
     [[nodiscard]] const LeaseTerms& terms() const { return lease_.terms(); }
