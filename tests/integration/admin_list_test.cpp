@@ -256,6 +256,19 @@ TEST(AdminList, shows_a_lock_whose_place_on_a_searched_server_a_rival_has_taken_
     EXPECT_EQ(listed, held);
 }
 
+TEST(AdminList, does_not_take_the_expired_keys_that_it_deletes_for_a_flush) {
+    std::array<RedisServer, 3> servers;
+    Names held;
+    for (const RedisServer& each : servers) {
+        each.command({"DEBUG", "SET-ACTIVE-EXPIRE", "0"});
+        each.command({"EVAL", "for i = 1, 500 do redis.call('set', 'lock:old' .. i, 'x', 'px', 1) end", "0"});
+        held = fill(each, "lock:", 50);
+    }
+    ASSERT_TRUE(gone(servers[2], "lock:old500", 10s));
+    const LockAdmin admin{{servers[0].url(), servers[1].url(), servers[2].url()}, unhurried};
+    EXPECT_EQ(names_in(admin, {.page_size = 20}), held);
+}
+
 TEST(AdminList, reads_each_lock_of_a_redlock_once) {
     std::array<RedisServer, 3> servers;
     Names held;

@@ -73,6 +73,9 @@ struct Cursor {
         return text;
     }
 
+    [[nodiscard]] static std::uint64_t bit_of(std::size_t index) {
+        return index < 64 ? std::uint64_t{1} << index : 0;
+    }
     void skip_server() { skipped |= bit_of(server); }
     void end_server() { searched |= bit_of(server) & ~skipped; }
     [[nodiscard]] bool was_searched(std::size_t index) const { return (searched & bit_of(index)) != 0; }
@@ -86,9 +89,6 @@ struct Cursor {
 
     [[nodiscard]] static bool is_digit(char c) { return c >= '0' && c <= '9'; }
 
-    [[nodiscard]] static std::uint64_t bit_of(std::size_t index) {
-        return index < 64 ? std::uint64_t{1} << index : 0;
-    }
     [[nodiscard]] std::uint64_t searched_in_order() const { return (bit_of(server) - 1) & ~skipped; }
 
     [[nodiscard]] bool read(std::string_view text) {

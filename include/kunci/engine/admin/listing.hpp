@@ -188,9 +188,21 @@ class Listing {
     [[nodiscard]] bool confirm_key_count() {
         if (!is_first_server()) return true;
         const KeyCounts counts{servers_, cursor_};
-        if (!counts.is_short(cursor_.server)) return true;
+        if (!counts.is_short(cursor_.server) || !lacks_locks_of(*counts.fullest())) return true;
         go_to(*counts.fullest());
         return false;
+    }
+
+    /// Whether the cursor's server lacks most locks in a sample of `other`. The counts alone prove nothing: they include
+    /// keys that have expired, and the search has deleted those on this server.
+    [[nodiscard]] bool lacks_locks_of(std::size_t other) const {
+        const Command scan =
+            Command{"SCAN"}.add(0).add("MATCH").add(pattern_).add("COUNT").add(largest_count);
+        const Outcome outcome = servers_.calls({}).execute(other, 0, scan, servers_.deadline());
+        if (!outcome.has_reply() || outcome.reply().elements().size() != 2) return false;
+        const std::vector<std::string> sample = names_of(outcome.reply().elements()[1].elements());
+        const Cursor as_if_done{.server = other, .searched = Cursor::bit_of(cursor_.server)};
+        return 2 * not_yet_found(servers_, as_if_done, sample).size() > sample.size();
     }
 
     void go_to_next_server() {
@@ -268,12 +280,17 @@ class Listing {
         }
     }
 
-    [[nodiscard]] Found sort_out(const std::vector<Reply>& keys) const {
+    [[nodiscard]] std::vector<std::string> names_of(const std::vector<Reply>& keys) const {
         std::vector<std::string> names;
         for (const Reply& key : keys) {
             if (key.text().size() > servers_.key_prefix().size())
                 names.push_back(key.text().substr(servers_.key_prefix().size()));
         }
+        return names;
+    }
+
+    [[nodiscard]] Found sort_out(const std::vector<Reply>& keys) const {
+        std::vector<std::string> names = names_of(keys);
         if (leaves_out_repeats_) names = not_yet_found(servers_, cursor_, std::move(names));
         Found found;
         for (std::string& name : names) {

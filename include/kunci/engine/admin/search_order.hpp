@@ -1,8 +1,8 @@
 #pragma once
 
 // Each server of a Redlock has the same locks, and a cursor has no room for their names. So a list leaves out the keys
-// that a searched server has too. That misses a lock if the server got its key back only afterwards, as
-// after a flush. Hence a list begins with the server that has the most keys.
+// that a searched server has too. That misses a lock if the server got its key back only afterwards, as after a flush.
+// Hence a list begins with the server that has the most keys.
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
