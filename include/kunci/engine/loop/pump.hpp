@@ -9,6 +9,7 @@
 #include <kunci/engine/loop/lanes.hpp>
 #include <kunci/engine/loop/runner.hpp>
 #include <kunci/engine/protocol/client/admission.hpp>
+#include <kunci/engine/protocol/node/late_replies.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/time.hpp>
@@ -153,7 +154,7 @@ inline void Commands::deliver_ready() {
         if (found == sent_.end()) continue;
         const Sent sent = std::move(found->second);
         sent_.erase(found);
-        if (sent.late_reply && next->outcome.has_reply()) sent.late_reply->note(next->outcome.reply());
+        protocol::fill_late_reply(sent.late_reply, next->outcome);
         if (sent.pump == nullptr) continue;
         const TimePoint now = clock_.now();
         lanes.admission.note(sent, next->outcome, lanes.awaiting(), now);

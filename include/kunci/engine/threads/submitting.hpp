@@ -6,6 +6,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/per_process.hpp>
 #include <kunci/engine/interface/connections.hpp>
+#include <kunci/engine/protocol/node/late_replies.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
 #include <kunci/engine/threads/execute.hpp>
 #include <kunci/error.hpp>
@@ -168,8 +169,7 @@ class Submitting {
             while (!entry.empty()) {
                 const Job& job = *entry.front().job.front();
                 Outcome outcome = threads::execute(*node_, 0, job.command, job.deadline, nullptr, &stop);
-                if (job.command.late_reply() && outcome.has_reply())
-                    job.command.late_reply()->note(outcome.reply());
+                protocol::fill_late_reply(job.command.late_reply(), outcome);
                 // Advance first, so that the receiver of the outcome finds the connection free for its next
                 // command.
                 std::list<QueueEntry> following = next();

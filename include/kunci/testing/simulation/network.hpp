@@ -4,6 +4,7 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
+#include <kunci/engine/protocol/node/late_replies.hpp>
 #include <kunci/testing/simulation/chance.hpp>
 #include <kunci/testing/simulation/simulated_clock.hpp>
 #include <kunci/testing/simulation/simulated_server.hpp>
@@ -351,8 +352,7 @@ class Network {
     }
 
     static void settle(Message& message, Outcome outcome) {
-        if (message.command.late_reply() && outcome.has_reply())
-            message.command.late_reply()->note(outcome.reply());
+        protocol::fill_late_reply(message.command.late_reply(), outcome);
         message.command.set_late_reply(nullptr);  // after a fault, no reply comes any more
         if (message.inbox == nullptr) return;
         std::exchange(message.inbox, nullptr)->take({message.tag, std::move(outcome)});

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/command.hpp>
+#include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/detail/algo.hpp>
@@ -14,6 +15,12 @@
 #include <utility>
 
 namespace kunci::protocol {
+
+/// For whoever gets the outcome of a command. `late_reply` is `Command::late_reply()`, and may be null.
+inline void fill_late_reply(const std::shared_ptr<kunci::detail::LateReply>& late_reply,
+                            const Outcome& outcome) noexcept {
+    if (late_reply && outcome.has_reply()) late_reply->note(outcome.reply());
+}
 
 /// Learns what has become of the acquires on one node that were not awaited. A Redlock goes on with its quorum, so that
 /// is each acquire on a far node. Without its reply, the release would have to be echoed for a TTL.
