@@ -63,6 +63,8 @@ struct Traces {
     /// The nodes of `in_doubt` where the key may reappear even after a release has deleted it. Either an
     /// acquire is unanswered although the key was ours already, or several acquires are unanswered.
     NodeSet asked_again = {};
+    /// Nodes where a release of the token's holder has failed, and may have removed the key.
+    NodeSet release_in_doubt = {};
     /// The longest time that the key can live. 0 if unknown.
     Duration ttl{0};
     /// Empty, or a list for each node. See `protocol::LateReplies`.
@@ -75,6 +77,7 @@ struct Traces {
         return {.nodes_id = id,
                 .in_doubt = in_doubt.all_if_any(),
                 .asked_again = asked_again.all_if_any(),
+                .release_in_doubt = release_in_doubt.all_if_any(),
                 .ttl = ttl};
     }
 };
@@ -87,8 +90,6 @@ struct KnownToken {
     Duration first_ttl{0};            ///< The ttl of the acquire. 0 if unknown.
     Duration lock_delay{0};           ///< That of the acquire.
     std::uint64_t fencing_token = 0;  ///< Its `FencingToken::value()`.
-    /// The nodes of `traces` where a release that has failed may have removed the key.
-    NodeSet release_in_doubt = {};
     bool is_spent = false;    ///< A release was attempted, so the token must never hold the lock again.
     bool was_queued = false;  ///< The acquire has had a place in the queue of waiters.
 
@@ -97,7 +98,7 @@ struct KnownToken {
     /// Records a release with a certain result.
     void note_released() noexcept {
         valid_until = (TimePoint::min)();
-        release_in_doubt = {};
+        traces.release_in_doubt = {};
     }
 };
 

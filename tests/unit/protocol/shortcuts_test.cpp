@@ -81,7 +81,7 @@ struct BothWays {
 
 auto fields_of(const KnownToken& known) {
     const kunci::detail::Traces& traces = known.traces;
-    return std::tuple{known.valid_until, known.taken_until,    known.fencing_token, known.release_in_doubt,
+    return std::tuple{known.valid_until, known.taken_until,    known.fencing_token, traces.release_in_doubt,
                       traces.nodes_id,   traces.certain,       traces.absent,       traces.in_doubt,
                       traces.ttl,        traces.certain_until, traces.asked_again};
 }
@@ -219,8 +219,8 @@ TEST(PlainRefresh, does_not_fit_after_an_unanswered_command) {
 }
 
 KnownToken random_token(Choices& choices) {
-    KnownToken known{.release_in_doubt =
-                         choices.flip() ? kunci::detail::NodeSet::of(0) : kunci::detail::NodeSet{}};
+    KnownToken known;
+    if (choices.flip()) known.traces.release_in_doubt.add(0);
     if (choices.flip()) known.valid_until = started + choices.time() - 1s;
     if (choices.flip()) known.taken_until = started + choices.time() - 1s;
     for (auto* nodes : {&known.traces.absent, &known.traces.in_doubt, &known.traces.asked_again}) {

@@ -11,6 +11,7 @@
 #include <kunci/time.hpp>
 
 #include <algorithm>
+#include <utility>
 
 namespace kunci::protocol {
 
@@ -53,15 +54,16 @@ inline void learn_from_release(KnownToken& token, const Result& result) {
     if (!result.failure) return token.note_released();
     const kunci::detail::NodeSet nodes = result.failure->may_have_released;
     const bool is_same_order = result.failure->nodes_id == token.traces.nodes_id;
-    token.release_in_doubt = token.release_in_doubt | (is_same_order ? nodes : nodes.all_if_any());
+    token.traces.release_in_doubt =
+        token.traces.release_in_doubt | (is_same_order ? nodes : nodes.all_if_any());
 }
 
 /// Updates `token` with the results of a refresh, even if the refresh failed as a whole. If any node refused,
 /// the old `valid_until` is no longer trusted: it may have relied on that node.
 inline void learn_from_refresh(KnownToken& token, const Lease& lease, TimePoint now) {
-    const Duration ttl_before = token.traces.ttl;
-    token.traces = lease.traces();
-    token.traces.ttl = (std::max)(token.traces.ttl, ttl_before);
+    const kunci::detail::Traces before = std::exchange(token.traces, lease.traces());
+    token.traces.ttl = (std::max)(token.traces.ttl, before.ttl);
+    token.traces.release_in_doubt = before.for_nodes(token.traces.nodes_id).release_in_doubt;
     const bool is_over = lease.try_state() == LeaseTry::refused;
     if (is_over && !token.knows_validity()) {
         token.valid_until = now;

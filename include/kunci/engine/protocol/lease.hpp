@@ -451,7 +451,7 @@ class Lease {
     void remember(const KnownToken& token, TimePoint now) {
         for (NodeIndex i = 0; i < nodes_.size(); ++i) {
             KeyRecord& key = nodes_[i].key;
-            key = KeyRecord{token.traces, i, token.release_in_doubt.has(i)};
+            key = KeyRecord{token.traces, i};
             nodes_[i].had_it_last = now < token.valid_until && key.is(KeyRecord::KeyState::ours);
             if (!token.traces.late_replies.empty())
                 nodes_[i].late_replies = LateReplies{token.traces.late_replies[i]};

@@ -275,7 +275,6 @@ class ClientState {
 
     [[nodiscard]] KnownToken for_these_nodes(const LockToken& token) const {
         KnownToken known = kunci::detail::TokenAccess::known(token);
-        if (known.traces.nodes_id != nodes_id_) known.release_in_doubt = known.release_in_doubt.all_if_any();
         known.traces = known.traces.for_nodes(nodes_id_);
         return known;
     }

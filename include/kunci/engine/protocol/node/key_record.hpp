@@ -106,10 +106,9 @@ class KeyRecord {
         if (may_revive()) traces.in_doubt.add(node);
         if (acquires_pending_ > (is(KeyState::ours) ? 0 : 1)) traces.asked_again.add(node);
     }
-    /// Rebuilds the record for a token that was acquired elsewhere. `release`: a release of that token got no
-    /// reply.
-    KeyRecord(const kunci::detail::Traces& traces, std::size_t node, bool release)
-        : release_pending_{release} {
+    /// Rebuilds the record for a token that was acquired elsewhere.
+    KeyRecord(const kunci::detail::Traces& traces, std::size_t node)
+        : release_pending_{traces.release_in_doubt.has(node)} {
         const bool in_doubt = traces.in_doubt.has(node);
         if (!traces.absent.has(node)) {
             state_ = KeyState::ours;
