@@ -186,6 +186,7 @@ class BackgroundReleaser final {
         ++batches_;
         note_finished();
         for (const std::string& key : wanted_keys_) {
+            KUNCI_ASSERT(!queue_.has_finished());  // `owed_` would point to leases that have left the queue
             owed_.for_each_owed_on(key, wanted_nodes_, [this](protocol::ReleaseQueue::Entry& entry) {
                 queue_.put_first(entry, wanted_nodes_, clock_.now());
             });

@@ -47,7 +47,7 @@ class OwedReleases {
         const Lease& added = entry.second;
         nodes_ = added.terms().nodes;
         finish(added);
-        const Owed owed{added.traces(), added.unreleased_nodes(), now, additions_, &entry};
+        const Owed owed{knowledge_of(added), added.unreleased_nodes(), now, additions_, &entry};
         unfinished_.emplace(view_of(added), owed);
         unanswered_.emplace(view_of(added), owed);
         return true;
@@ -122,8 +122,16 @@ class OwedReleases {
         bool operator()(const View& a, const View& b) const { return a < b; }
     };
 
+    /// The sets of `Traces` that decide which releases are sent.
+    struct Knowledge {
+        kunci::detail::NodeSet absent;
+        kunci::detail::NodeSet in_doubt;
+        kunci::detail::NodeSet asked_again;
+
+        friend bool operator==(const Knowledge&, const Knowledge&) = default;
+    };
     struct Owed {
-        kunci::detail::Traces traces;  // as `add` got them
+        Knowledge knowledge;           // when it was added
         kunci::detail::NodeSet nodes;  // see `Lease::unreleased_nodes`
         TimePoint added_at;
         std::uint64_t addition;
@@ -133,17 +141,19 @@ class OwedReleases {
 
     [[nodiscard]] static View view_of(const Lease& lease) { return {lease.key().view(), lease.token()}; }
 
+    [[nodiscard]] static Knowledge knowledge_of(const Lease& lease) {
+        const kunci::detail::Traces traces = lease.traces();
+        return {traces.absent, traces.in_doubt, traces.asked_again};
+    }
+
     [[nodiscard]] bool is_of(std::string_view key, Leases::const_iterator each) const {
         return each != unanswered_.end() && each->first.first == key;
     }
 
     [[nodiscard]] bool is_duplicate(const Lease& lease, TimePoint now) const {
         const auto found = unfinished_.find(view_of(lease));
-        if (found == unfinished_.end() || now - found->second.added_at >= operation_timeout_) return false;
-        const kunci::detail::Traces& known = found->second.traces;
-        const kunci::detail::Traces given = lease.traces();
-        return known.absent == given.absent && known.in_doubt == given.in_doubt &&
-               known.asked_again == given.asked_again;
+        return found != unfinished_.end() && now - found->second.added_at < operation_timeout_ &&
+               found->second.knowledge == knowledge_of(lease);
     }
 
     Duration operation_timeout_;
