@@ -71,7 +71,7 @@ class Life {
         if (lease_.phase() == Phase::held) hold();
         release(false);
         released.note(lease_.release_state() == protocol::LeaseRelease::released);
-        handed_off.note(protocol::has_handed_over(lease_));
+        handed_off.note(protocol::hand_over_of(lease_).is_certain);
         if (!lease_.owes_a_release(protocol::HolderIs::gone)) return;
         release(true);
         released_later.note(lease_.release_state() == protocol::LeaseRelease::released);

@@ -225,11 +225,11 @@ class Lines {
 
     /// The same, if the release that `lease` has ended may have freed the lock.
     void note_release(const protocol::Lease& lease) {
-        if (protocol::may_have_handed_over(lease)) recent_.note(lease.key().view(), 0, clock_.now());
-        if (lease.terms().nodes > 1)
-            recent_.note_release(lease.key().view(), protocol::node_of_hand_over(lease), clock_.now());
+        const protocol::HandOver hand_over = protocol::hand_over_of(lease);
+        if (hand_over.is_likely) recent_.note(lease.key().view(), 0, clock_.now());
+        if (lease.terms().nodes > 1) recent_.note_release(lease.key().view(), hand_over.node, clock_.now());
         if (lease.release_state() != protocol::LeaseRelease::not_ours)
-            note_release(lease.key().view(), protocol::has_handed_over(lease));
+            note_release(lease.key().view(), hand_over.is_certain);
     }
 
     /// See `protocol::Line::note_background_release`.

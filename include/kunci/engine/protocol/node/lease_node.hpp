@@ -90,7 +90,7 @@ struct LeaseNode {
     HandOver hand_over = HandOver::possible;
     // Only a Redlock needs the rest.
     LateReplies late_replies;
-    bool has_refused = false;  ///< It has refused an acquire with this token. See `may_have_handed_over`.
+    bool has_refused = false;  ///< It has refused an acquire with this token. See `hand_over_of`.
     // For these, see `RefreshPlan`:
     bool was_not_awaited = false;  ///< The grant has come without its reply, and no outcome has come since.
     TimePoint claims_from;         ///< Since when it gets early claims, if it lacks the key.

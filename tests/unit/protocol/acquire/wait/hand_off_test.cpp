@@ -412,7 +412,7 @@ TEST(HandOverTest, counts_as_a_release_and_tells_whether_others_wait) {
         Releasing rig;
         EXPECT_EQ(rig.run({LeaseScript::integer(reply)}), Words{"hand_over"});
         EXPECT_EQ(rig.lease.release_state(), LeaseRelease::released);
-        EXPECT_EQ(protocol::has_handed_over(rig.lease), reply == 2);
+        EXPECT_EQ(protocol::hand_over_of(rig.lease).is_certain, reply == 2);
     }
 }
 

@@ -13,34 +13,29 @@
 
 namespace kunci::protocol {
 
-/// Whether the release has passed the lock on to the queue.
-[[nodiscard]] inline bool has_handed_over(const Lease& lease) {
-    return algo::any_of(lease.nodes(),
-                        [](const LeaseNode& node) { return node.exchange.verdict().handed_over; });
-}
+/// Whether a release has passed the lock on to the queue.
+struct HandOver {
+    bool is_certain = false;
+    /// The release of a Redlock often ends before the node of the queue has replied. Others are then likely to wait if
+    /// the holder has waited itself, or if that node was taken at first, as it is in a waiter's turn.
+    bool is_likely = false;
+    /// The node on which the release has given a waiter its turn, or will do so if there is a waiter. The lease has had
+    /// its key there, so the next key on that node is no orphan.
+    std::optional<NodeIndex> node = std::nullopt;
+};
 
-/// Whether the release of a Redlock has ended with its quorum, while the node of the queue had yet to remove the key.
-[[nodiscard]] inline bool may_hand_over_later(const Lease& lease) {
-    const LeaseNode& node = lease.nodes()[lease.terms().queue_node];
-    return lease.terms().hand_off && node.had_it_last && !node.answered();
-}
-
-/// The release of a Redlock often ends before the node of the queue has replied. Others are then likely to wait if the
-/// holder has waited itself, or if that node was taken at first, as it is in a waiter's turn.
-[[nodiscard]] inline bool may_have_handed_over(const Lease& lease) {
-    const LeaseTerms& terms = lease.terms();
-    if (has_handed_over(lease) || (terms.nodes > 1 && terms.was_queued)) return true;
-    return may_hand_over_later(lease) && lease.nodes()[terms.queue_node].has_refused;
-}
-
-/// The node of a Redlock on which the release has given a waiter its turn, or will do so if there is a waiter. The lease
-/// has had its key there, so the next key on that node is no orphan.
-[[nodiscard]] inline std::optional<NodeIndex> node_of_hand_over(const Lease& lease) {
+[[nodiscard]] inline HandOver hand_over_of(const Lease& lease) {
     const LeaseNodes& nodes = lease.nodes();
     for (NodeIndex i = 0; i < nodes.size(); ++i) {
-        if (nodes[i].exchange.verdict().handed_over) return i;
+        if (nodes[i].exchange.verdict().handed_over)
+            return {.is_certain = true, .is_likely = true, .node = i};
     }
-    return may_hand_over_later(lease) ? std::optional<NodeIndex>{lease.terms().queue_node} : std::nullopt;
+    const LeaseTerms& terms = lease.terms();
+    const bool has_waited = terms.nodes > 1 && terms.was_queued;
+    const LeaseNode& of_queue = nodes[terms.queue_node];
+    const bool may_come_later = terms.hand_off && of_queue.had_it_last && !of_queue.answered();
+    if (!may_come_later) return {.is_likely = has_waited};
+    return {.is_likely = has_waited || of_queue.has_refused, .node = terms.queue_node};
 }
 
 /// Whether a node has refused a release that hands over, and then accepted a plain one.
