@@ -80,9 +80,8 @@ Job try_for_ever(CallbackLockClient& locks, int& failures) {
     }
 }
 
-Job hold_and_try_for_ever(CallbackLockClient& locks, std::stop_token& lost) {
-    const CallbackLockGuard held = co_await locks.lock("held", {.ttl = 2s, .wait_timeout = 1min});
-    lost = held.stop_token();
+Job hold_and_try_for_ever(CallbackLockClient& locks) {
+    const CallbackLockGuard held = co_await locks.lock("held", lasting);
     int failures = 0;
     const Job inner = try_for_ever(locks, failures);
     co_await std::suspend_always{};
@@ -153,18 +152,22 @@ TEST_F(CallbackCoroutines, that_always_try_again_do_not_keep_the_destructor) {
     int failures = 0;
     const Job job = try_for_ever(*locks_, failures);
     locks_.reset();
-    EXPECT_EQ(failures, 2);
+    EXPECT_EQ(failures, 1 + 1000);
 }
 
-TEST_F(CallbackCoroutines, that_the_destructor_never_resumes_let_their_locks_expire) {
+TEST_F(CallbackCoroutines, that_the_destructor_never_resumes_cost_no_guard_its_lock) {
     make_client();
     occupy("k");
-    std::stop_token lost;
-    const Job job = hold_and_try_for_ever(*locks_, lost);
+    const CallbackLockGuard other = lock("other", {.ttl = 3s, .wait_timeout = 10s});
+    std::optional job{hold_and_try_for_ever(*locks_)};
     ASSERT_TRUE(has_waiters("k"));
     locks_.reset();
+    const TimePoint first_end = other.valid_until();
+    EXPECT_TRUE(poll_until([&] { return other.valid_until() > first_end; }, in_the_end))
+        << repeat_if_stalled(1s);
+    EXPECT_TRUE(is_taken("held"));
+    job.reset();
     EXPECT_TRUE(is_freed("held"));
-    EXPECT_TRUE(poll_until([&] { return lost.stop_requested(); }, in_the_end));
 }
 
 TEST_F(CallbackCoroutines, that_clean_up_at_the_end_of_the_client_leave_other_guards_alone) {
@@ -172,7 +175,7 @@ TEST_F(CallbackCoroutines, that_clean_up_at_the_end_of_the_client_leave_other_gu
     occupy("k");
     const CallbackLockGuard other = lock("other");
     bool has_ended = false;
-    const Job job = wait_and_clean_up(*locks_, 1, has_ended);
+    const Job job = wait_and_clean_up(*locks_, 300, has_ended);
     ASSERT_TRUE(has_waiters("k"));
     locks_.reset();
     EXPECT_TRUE(has_ended);

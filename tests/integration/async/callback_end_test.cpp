@@ -126,11 +126,11 @@ TEST_F(CallbackEnd, ends_a_loop_of_retries) {
         };
         locks.lock("busy", lasting, try_again);
         locks_.reset();
-        EXPECT_EQ(calls, 2) << "with retries of the key '" << key << "'";
+        EXPECT_EQ(calls, 1 + 1000) << "with retries of the key '" << key << "'";
     }
 }
 
-TEST_F(CallbackEnd, cancels_the_next_two_calls_of_a_worker_that_it_finds_at_work) {
+TEST_F(CallbackEnd, cancels_the_next_calls_of_a_worker_that_it_finds_at_work) {
     CallbackLockClient& locks = *locks_;
     const CallbackLockGuard unrelated = lock("unrelated");
     std::error_code release_error;
@@ -150,61 +150,33 @@ TEST_F(CallbackEnd, cancels_the_next_two_calls_of_a_worker_that_it_finds_at_work
     EXPECT_TRUE(unrelated.held());
 }
 
-TEST_F(CallbackEnd, leaves_its_retry_to_a_worker_whose_last_result_came_before) {
-    CallbackLockClient& locks = *locks_;
-    locks.lock("k", lasting, [&](const CallbackError&, const CallbackLockGuard&) { gate_.enter(); });
-    ASSERT_TRUE(gate_.is_entered());
-    std::vector<std::error_code> errors;
-    std::function<void(const CallbackError&, const CallbackLockGuard&)> try_again;
-    try_again = [&](const CallbackError& error, const CallbackLockGuard&) {
-        errors.push_back(error.code());
-        locks.lock("next", lasting, try_again);
-    };
-    locks.lock("", lasting, try_again);  // an invalid key has its result at once
-    ASSERT_NO_FATAL_FAILURE(destroy_client_during_callback());
-    ASSERT_EQ(errors.size(), 3U);
-    EXPECT_EQ(errors[0], std::errc::invalid_argument);
-    EXPECT_EQ(errors[1], Errc::cancelled);
-    EXPECT_EQ(errors[2], Errc::cancelled);
-}
-
-TEST_F(CallbackEnd, leaves_its_retry_to_a_worker_whose_own_stop_token_cancelled_its_last_call) {
-    CallbackLockClient& locks = *locks_;
-    locks.lock("k", lasting, [&](const CallbackError&, const CallbackLockGuard&) { gate_.enter(); });
-    ASSERT_TRUE(gate_.is_entered());
-    int calls = 0;
-    std::function<void(const CallbackError&, const CallbackLockGuard&)> try_again;
-    try_again = [&](const CallbackError&, const CallbackLockGuard&) {
-        ++calls;
-        locks.lock("next", lasting, try_again);
-    };
-    std::stop_source stop;
-    locks.lock("stopped", lasting, stop.get_token(), try_again);
-    stop.request_stop();
-    ASSERT_NO_FATAL_FAILURE(destroy_client_during_callback());
-    EXPECT_EQ(calls, 3) << "once for the stop, and twice for the end";
-}
-
-TEST_F(CallbackEnd, ends_retries_of_releases_that_multiply) {
+TEST_F(CallbackEnd, lets_many_loops_that_end_by_themselves_run_to_their_ends) {
     occupy("busy");
     CallbackLockClient& locks = *locks_;
-    std::vector<LockToken> tokens;
-    for (const char* key : {"a", "b"}) {
-        const Answer<std::optional<LockToken>> acquired;
-        locks.acquire(key, lasting, acquired);
-        tokens.push_back(acquired.take().value());
-    }
-    int calls = 0;
-    std::function<void()> release_all;
-    release_all = [&] {
-        ++calls;
-        for (const LockToken& each : tokens)
-            locks.release(each, [&](const CallbackError&, bool) { release_all(); });
+    int ended = 0;
+    std::function<void(int)> try_up_to;
+    try_up_to = [&](int times) {
+        locks.lock("busy", lasting, [&, times](const CallbackError&, const CallbackLockGuard&) {
+            times == 1 ? static_cast<void>(++ended) : try_up_to(times - 1);
+        });
     };
-    locks.lock("busy", lasting, [&](const CallbackError&, const CallbackLockGuard&) { release_all(); });
+    for (int i = 0; i < 10; ++i) try_up_to(500);
     locks_.reset();
-    EXPECT_EQ(calls, 5);  // the wait, and two releases of each token
-    EXPECT_TRUE(is_freed("a") && is_freed("b"));
+    EXPECT_EQ(ended, 10);
+}
+
+TEST_F(CallbackEnd, ends_retries_that_multiply) {
+    occupy("busy");
+    CallbackLockClient& locks = *locks_;
+    int calls = 0;
+    std::function<void(const CallbackError&, const CallbackLockGuard&)> try_twice;
+    try_twice = [&](const CallbackError&, const CallbackLockGuard&) {
+        ++calls;
+        for (const char* key : {"a", "b"}) locks.lock(key, lasting, try_twice);
+    };
+    locks.lock("busy", lasting, try_twice);
+    locks_.reset();
+    EXPECT_EQ(calls, 1 + 100'000);
 }
 
 TEST_F(CallbackEnd, lets_a_long_clean_up_release_one_guard_after_the_other) {

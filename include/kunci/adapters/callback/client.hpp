@@ -138,10 +138,9 @@ class CallbackLockClient {
     /// or is posted. So it waits for a callback that is running on the client's thread. If that callback is the one that
     /// destroys the client, the others run or are posted inside the destructor.
     ///
-    /// A call that a callback starts meanwhile is cancelled too. If its callback starts a third call, as a loop of
-    /// retries does, that call is never called back. Only a clean-up may go on, with one release for each guard or token.
-    /// A coroutine whose call is never called back could keep its guards for ever. All guards of the client are then
-    /// stopped, and no longer refreshed.
+    /// A call that a callback starts meanwhile is cancelled too. So that a loop of retries cannot keep the destructor,
+    /// there may be 1000 such calls in a row, and 100,000 in all. A further call is never called back. If a coroutine
+    /// awaits that call, the coroutine keeps its guards and their locks until you destroy it.
     ///
     /// It then waits for the releases: for 5 s at most, and for one `ClientOptions::operation_timeout` if the server
     /// hangs. Guards that still exist keep their locks and the threads, and the last of them waits instead.

@@ -144,9 +144,9 @@ inline void refuse(detail::AsyncCall& call, const Host& client) {
     call.exception = std::make_exception_ptr(error_of_forked_child("asynchronous"));
 }
 
-/// Starts a release or a shutdown as a cancelled operation, so that the client finishes it alone.
+/// Starts a release as a cancelled operation, so that the client finishes it alone.
 template <typename Net, typename Operation>
-void start_without_handler(AsioClient<Net>& client, const Operation& operation) noexcept {
+void release_without_handler(AsioClient<Net>& client, const Operation& operation) noexcept {
     try {
         client.begin([&](detail::AsyncEngine& engine) {
             const auto call = std::make_shared<CallOfNobody>();
@@ -187,7 +187,7 @@ struct Initiation : InitiationOn<Net> {
         CallOfNobody call;
         // In a forked child, a guard holds nothing.
         if (client && !(Operation::is_of_guard && client->is_inherited())) refuse(call, *client);
-        if (client && operation.is_release()) start_without_handler(*client, operation);
+        if (client && operation.is_release()) release_without_handler(*client, operation);
         post_result<Net>(std::forward<Handler>(handler),
                          client ? client->executor_if_any() : this->get_executor(),
                          finish(call, operation.value(call, client)));
@@ -208,7 +208,7 @@ class AwaitedInitiation {
     AwaitedInitiation& operator=(AwaitedInitiation&&) = delete;
     ~AwaitedInitiation() {
         if (inner_.client && inner_.operation.is_release())
-            start_without_handler(*inner_.client, inner_.operation);
+            release_without_handler(*inner_.client, inner_.operation);
     }
 
     template <typename Handler>

@@ -45,9 +45,8 @@ class [[nodiscard]] Awaitable {
         const std::stop_token cancel = std::move(cancel_);
         const auto call = std::make_shared<ResumingCall>(std::move(request_), Resume{this, coroutine});
         call_ = call;
-        const Start outcome = ResumingCall::start(call, cancel);
-        if (outcome == Start::too_late) throw WaitCancelled{"kunci: the lock client was destroyed"};
-        if (outcome == Start::dropped) call->dispatcher().stop_guards();
+        if (ResumingCall::start(call, cancel) == Start::too_late)
+            throw WaitCancelled{"kunci: the lock client was destroyed"};
     }
 
     Result await_resume() {

@@ -8,7 +8,6 @@
 #include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/asio/call.hpp>
-#include <kunci/engine/asio/operations.hpp>
 #include <kunci/engine/callback/private_loop.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/errc.hpp>
@@ -23,11 +22,9 @@
 #include <memory>
 #include <mutex>
 #include <optional>
-#include <set>
 #include <string>
 #include <thread>
 #include <utility>
-#include <variant>
 #include <vector>
 
 namespace kunci::callback_detail {
@@ -47,17 +44,13 @@ enum class Start : std::uint8_t {
     too_late,  // the threads have ended
 };
 
-using KeyAndToken = std::pair<std::string, std::string>;
-/// Identifies the guard or the token of a release. The pointer is only compared.
-using ReleaseTarget = std::variant<const detail::AsyncTenure*, KeyAndToken>;
-
 /// A call, until its callback begins. So long, its grant can be taken back.
 class PendingCall : public detail::AsyncCall {
   protected:
     /// `is_acquire`: the call is neither a release nor a refresh. So a tenure or token in it is a grant.
     explicit PendingCall(bool is_acquire) : AsyncCall{true, is_acquire} {}
 
-    std::optional<Canceller> canceller_;  ///< The first that has tried. The result may have come before it.
+    std::optional<Canceller> canceller_;  ///< The first that has tried, for the message.
 
   private:
     friend Dispatcher;
@@ -71,25 +64,22 @@ class PendingCall : public detail::AsyncCall {
     };
 
     virtual void start(detail::AsyncEngine& engine, const std::shared_ptr<detail::AsyncCall>& self) = 0;
-    /// Empty unless the call is a release.
-    [[nodiscard]] virtual std::optional<ReleaseTarget> release_target() const = 0;
     /// Runs the callback, and destroys it. `owner` is for a guard, and is null if there is none.
     virtual void invoke(Handle owner) = 0;
     /// Only destroys the callback.
     virtual void forget() noexcept = 0;
 
-    int late_callbacks_ = 0;         // how many late callbacks in a row have led to this call
-    bool has_started_late_ = false;  // while a destructor waited
-    Stage stage_ = Stage::created;   // guarded by the dispatcher's mutex
+    int depth_ =
+        0;  // how many calls in a row, including this call, callbacks have started while a destructor waited
+    Stage stage_ = Stage::created;                                // guarded by the dispatcher's mutex
     std::list<std::shared_ptr<PendingCall>>::iterator position_;  // in the list of its stage
 };
 
 /// Starts calls on a `PrivateLoop`, and runs their callbacks one after the other on a second thread, or posts them from
 /// there. Thread-safe. Do not `start` a call in a forked child.
 ///
-/// A callback is *late* if it begins while a destructor waits for the callbacks, and the destructor has cancelled its
-/// call, or the call has started meanwhile. A result from before the destructor tells the caller nothing of the end, so
-/// it costs no retry.
+/// A destructor cancels each call and waits for its callback, which may start further calls. A loop of retries would
+/// never let it return, so calls beyond two generous limits are dropped.
 ///
 /// Its mutex comes before that of the `AsioClient`. No code of the application runs with it.
 class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
@@ -127,9 +117,11 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         const Lock lock{mutex_};
         KUNCI_ASSERT(call->stage_ == Stage::created);
         if (is_closed_) return Start::too_late;
-        call->has_started_late_ = is_draining_;
-        call->late_callbacks_ = is_on_own_thread() ? late_callbacks_ : 0;
-        if (call->late_callbacks_ >= most_late_callbacks && !admit_as_clean_up(*call)) return Start::dropped;
+        if (is_draining_) {
+            call->depth_ = is_on_own_thread() ? depth_of_callback_ + 1 : 1;
+            if (call->depth_ > max_depth || late_calls_ == max_late_calls) return Start::dropped;
+            ++late_calls_;
+        }
         if (is_client_closed_ && call->acquires_for_handler) cancel_locked(*call, Canceller::destructor);
         const bool has_result = static_cast<bool>(call->error);
         if (!has_result) start_in_engine(call);
@@ -144,15 +136,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     void release_without_callback(const auto& operation) noexcept {
         if (is_inherited() || !operation.is_release()) return;
         const Lock lock{mutex_};
-        if (!is_closed_) asio_detail::start_without_handler(*client(), operation);
-    }
-
-    /// For a coroutine whose call was `dropped`. Its frame may stay for ever, and nothing tells its guards from others.
-    /// So all guards are stopped as by a shutdown, and their locks expire.
-    void stop_guards() noexcept {
-        const Lock lock{mutex_};
-        KUNCI_ASSERT(is_client_closed_);
-        if (!is_closed_) asio_detail::start_without_handler(*client(), asio_detail::ShutDown{});
+        if (!is_closed_) asio_detail::release_without_handler(*client(), operation);
     }
 
     /// Call when the engine has delivered the result.
@@ -192,27 +176,20 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     }
 
   private:
-    /// A cancelled call and one retry. More in a row are a loop, which would keep the destructor waiting for ever.
-    static constexpr int most_late_callbacks = 2;
+    /// Ends a loop of retries soon, also if each retry takes a while.
+    static constexpr int max_depth = 1000;
+    /// Ends thousands of such loops, and retries that multiply.
+    static constexpr int max_late_calls = 100'000;
 
     [[nodiscard]] bool is_on_own_thread() const { return thread_.get_id() == std::this_thread::get_id(); }
 
-    /// While a destructor waits, the call is cancelled before the engine runs again. Any later, the reply could come
-    /// first, and the caller would not hear of the end before a call is dropped.
+    /// While a destructor waits, the call is cancelled before the engine runs again, so that no reply can come first.
     void start_in_engine(const Call& call) {
         KUNCI_ASSERT(detail::is_locked(mutex_));
         client()->begin([&](detail::AsyncEngine& engine) {
             call->start(engine, call);
             if (is_draining_ && call->running != nullptr) call->running->cancel();
         });
-    }
-
-    /// Admits one release for each guard or token: a second release is a retry. A closed client grants no new lock, so
-    /// a clean-up comes to an end, and no new guard can have the address of an old guard's tenure.
-    [[nodiscard]] bool admit_as_clean_up(const PendingCall& call) {
-        KUNCI_ASSERT(detail::is_locked(mutex_) && is_client_closed_);
-        const std::optional<ReleaseTarget> target = call.release_target();
-        return target && cleaned_up_.insert(*target).second;
     }
 
     /// Cancels the calls that run, and waits until each callback has run or is posted.
@@ -277,9 +254,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         Call call = ready_.front();
         call->stage_ = Stage::handed_over;
         handed_over_.splice(handed_over_.end(), ready_, call->position_);
-        const bool hears_of_end = call->error == Errc::cancelled && call->canceller_ == Canceller::destructor;
-        const bool is_late = is_draining_ && (call->has_started_late_ || hears_of_end);
-        const int outer = std::exchange(late_callbacks_, is_late ? call->late_callbacks_ + 1 : 0);
+        depth_of_callback_ = call->depth_;
         lock.unlock();
         if (post_) {
             post_(posted(call));
@@ -288,7 +263,6 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         }
         call.reset();
         lock.lock();
-        late_callbacks_ = outer;
     }
 
     /// An event loop that ends may destroy the function, and never call it. The lock is then given back.
@@ -356,10 +330,10 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     std::list<Call> running_;  // guarded by mutex_, as is all below
     std::list<Call> ready_;
     std::list<Call> handed_over_;
-    std::set<ReleaseTarget> cleaned_up_;
     bool is_dispatching_ = false;
-    int late_callbacks_ = 0;  // in a row, including the running callback
-    bool is_draining_ = false;
+    bool is_draining_ = false;       // a destructor waits for the callbacks
+    int late_calls_ = 0;             // how many have started meanwhile
+    int depth_of_callback_ = 0;      // that of the call whose callback has begun last
     bool is_client_closed_ = false;  // the client's destructor has begun
     bool is_closed_ = false;         // its guards are gone too, and so is the loop
 };
