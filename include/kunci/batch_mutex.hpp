@@ -70,7 +70,7 @@ class BatchMutex {
 
     /// Blocks until this thread has the lock. Throws the same exceptions as `LockOperations::lock()`.
     ///
-    /// A wait that times out may end with one `try_lock()`, and so take that much longer.
+    /// A wait that times out may end with one try, which takes up to 250 ms more if the server hangs.
     void lock() { static_cast<void>(lock_within(detail::wait_of_mutex(options_), IfHeld::fail)); }
 
     /// Tries to get the lock without waiting. Returns false if it is held, by this process or another. Throws an `Error`
@@ -118,6 +118,9 @@ class BatchMutex {
   private:
     using IfHeld = detail::IfHeld;
     enum class WaitEnd { entered, refused_by_server, timed_out };
+
+    /// Enough for a server on another continent, and little beside the limit of a wait.
+    static constexpr std::chrono::milliseconds longest_last_try{250};
 
     /// The last copy releases the lock, and so must not end while `mutex_` is locked.
     using Tenure = std::shared_ptr<const LockGuard>;
@@ -195,11 +198,13 @@ class BatchMutex {
     }
 
     [[nodiscard]] bool lock_within(TimeSpan wait, IfHeld if_held) {
-        if (wait <= TimeSpan{}) return try_alone(if_held);
+        if (wait <= TimeSpan{}) return try_alone(TimeSpan{}, if_held);
         detail::WaitingThread thread{clock_, key_, options_.cancel};
         const WaitEnd end = wait_in_line(thread, wait, if_held);
         // If another thread has waited for the server, only a try tells whether the lock is busy or the server is down.
-        return end == WaitEnd::timed_out ? try_alone(if_held) : end == WaitEnd::entered;
+        if (end == WaitEnd::timed_out)
+            return try_alone((std::min)(wait, TimeSpan{longest_last_try}), if_held);
+        return end == WaitEnd::entered;
     }
 
     [[nodiscard]] WaitEnd wait_in_line(detail::WaitingThread& thread, TimeSpan wait, IfHeld if_held) {
@@ -288,14 +293,14 @@ class BatchMutex {
         return true;
     }
 
-    /// Makes one attempt, for a tenure of this thread alone.
-    [[nodiscard]] bool try_alone(IfHeld if_held) {
+    /// Makes one attempt, for a tenure of this thread alone. It waits for the server up to `limit`; 0: as any try does.
+    [[nodiscard]] bool try_alone(TimeSpan limit, IfHeld if_held) {
         throw_if_cancelled();
         Tenure granted;
         std::unique_lock lock{mutex_};
         if (is_unused()) {
             lock.unlock();
-            granted = acquire(TimeSpan{}, if_held);
+            granted = tenure_of(locks_.lock_if_free(key_, options_with(limit), if_held));
             if (!granted) return false;
             lock.lock();
         }
@@ -312,10 +317,18 @@ class BatchMutex {
 
     /// Returns null if the lock has stayed busy.
     [[nodiscard]] Tenure acquire(TimeSpan wait, IfHeld if_held) const {
+        const LockOptions options = options_with(wait);
+        return tenure_of(if_held == IfHeld::fail ? locks_.lock(key_, options)
+                                                 : locks_.try_lock(key_, options));
+    }
+
+    [[nodiscard]] LockOptions options_with(TimeSpan wait) const {
         LockOptions options = options_;
         options.wait_timeout = wait;
-        std::optional<LockGuard> guard =
-            if_held == IfHeld::fail ? locks_.lock(key_, options) : locks_.try_lock(key_, options);
+        return options;
+    }
+
+    [[nodiscard]] static Tenure tenure_of(std::optional<LockGuard> guard) {
         return guard ? std::make_shared<const LockGuard>(std::move(*guard)) : nullptr;
     }
 

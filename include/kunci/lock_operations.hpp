@@ -360,6 +360,7 @@ class LockOperations {
     }
 
   private:
+    friend class BatchMutex;
     friend class DistributedMutex;
 
     using IfHeld = detail::IfHeld;
@@ -367,6 +368,11 @@ class LockOperations {
     [[nodiscard]] static std::optional<LockGuard> guard_of(std::shared_ptr<detail::HeldLock>&& held) {
         if (!held) return std::nullopt;
         return LockGuard{std::move(held)};
+    }
+
+    [[nodiscard]] std::optional<LockGuard> lock_if_free(std::string_view key, const LockOptions& options,
+                                                        IfHeld if_held) {
+        return guard_of(engine_->lock_if_free(key, options, if_held));
     }
 
     [[nodiscard]] std::optional<MultiLockGuard> guard_all(const std::vector<std::string>& keys,

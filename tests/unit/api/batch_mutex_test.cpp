@@ -23,6 +23,17 @@ namespace kunci::test::batch_mutex {
 using namespace std::chrono_literals;
 using Names = std::vector<std::string>;
 
+/// To a server that never answers a try. Releases fail at once, so that the clock finds their thread idle.
+struct HangingConnection {
+    Outcome execute(const Command& command, Deadline deadline) const {
+        if (command.name() != "SET") return Fault::not_sent(Errc::unreachable, "no connection");
+        Wakeup wakeup;
+        clock->sleep_until(wakeup, deadline);
+        return Fault::maybe_executed("no reply before the deadline");
+    }
+    Clock* clock;
+};
+
 /// The test's own thread begins each batch, and further threads join it.
 class BatchMutex : public ::testing::Test {
   protected:
@@ -230,6 +241,22 @@ TEST_F(BatchMutex, does_not_call_a_dead_server_busy) {
     ASSERT_TRUE(bench_.clock.await_waiters("k", 2));
     ASSERT_TRUE(bench_.clock.advance_in_steps(3s));
     EXPECT_THROW(behind.get(), ConnectionError);
+    EXPECT_THROW(asking.get(), ConnectionError);
+}
+
+TEST_F(BatchMutex, ends_a_timed_wait_near_its_limit_if_the_server_hangs) {
+    DistributedLock locks{HangingConnection{&bench_.clock}, bench_.clock};
+    kunci::BatchMutex mutex{locks, "k"};
+    auto asking = start_thread([&] { return mutex.try_lock_for(2s); });
+    ASSERT_TRUE(bench_.clock.await_waiters("k", 1));
+    auto behind = start_thread([&] {
+        const TimePoint begin = bench_.clock.now();
+        EXPECT_THROW(static_cast<void>(mutex.try_lock_for(200ms)), ConnectionError);
+        return bench_.clock.now() - begin;
+    });
+    ASSERT_TRUE(bench_.clock.await_waiters("k", 2));
+    ASSERT_TRUE(bench_.clock.advance_in_steps(3s));
+    EXPECT_EQ(behind.get(), 400ms);
     EXPECT_THROW(asking.get(), ConnectionError);
 }
 

@@ -122,6 +122,10 @@ class Engine {
 
     [[nodiscard]] virtual std::shared_ptr<HeldLock> lock(std::string_view key, const LockOptions& options,
                                                          IfHeld if_held, std::error_code* error) = 0;
+    /// Like `lock`, but waits only for servers that fail or are silent, and not for a holder. Throws each failure.
+    [[nodiscard]] virtual std::shared_ptr<HeldLock> lock_if_free(std::string_view key,
+                                                                 const LockOptions& options,
+                                                                 IfHeld if_held) = 0;
     /// Tries `walk.batch()`, if it can, and appends all grants. Returns their number before the first failure.
     [[nodiscard]] virtual std::size_t try_batch(const KeyWalk& /*walk*/, const LockOptions& /*options*/,
                                                 std::vector<std::shared_ptr<HeldLock>>& /*grants*/) {

@@ -77,7 +77,7 @@ class Acquire final : protocol::Caller::Owner {
         // Read before the first try: a key that is released by the time of a refusal may have caused it.
         owed_on_ = client_.releaser().owed_on(key_.view());
         const auto queue = client_.lines.take_recent_queue(key_.view(), policy_);
-        const bool others_wait = queue || (!policy_.once() && client_.lines.has_line(key_.view()));
+        const bool others_wait = queue || (policy_.waits_for_holder() && client_.lines.has_line(key_.view()));
         if (!others_wait && has_shortcut(now)) [[likely]]
             return take_shortcut(now);
         begin_wait();

@@ -197,7 +197,7 @@ class Lines {
     /// Returns nothing unless an acquire with this policy starts in the queue. See `protocol::RecentQueues`.
     [[nodiscard]] std::optional<protocol::RecentQueue> take_recent_queue(
         std::string_view key, const protocol::RetryPolicy& policy) {
-        return policy.once() ? std::nullopt : recent_.take(key, policy.started);
+        return policy.waits_for_holder() ? recent_.take(key, policy.started) : std::nullopt;
     }
 
     /// See `protocol::TryTerms::handed_over_on`.

@@ -139,8 +139,11 @@ struct RetryPolicy {
     Duration wait_timeout{0};
     /// The longest pause between two tries.
     Duration retry_interval = std::chrono::milliseconds{50};
+    /// The wait is only for the servers. It ends as soon as they say that the lock is taken.
+    bool ends_at_refusal = false;
 
     [[nodiscard]] bool once() const { return wait_timeout == Duration::zero(); }
+    [[nodiscard]] bool waits_for_holder() const { return !once() && !ends_at_refusal; }
     [[nodiscard]] bool is_unlimited() const { return !once() && ends_at() == (TimePoint::max)(); }
 
     /// When the wait ends. `TimePoint::max()` if `once()`: then only the timeout of each try applies.

@@ -359,6 +359,8 @@ class Caller {
                policy_.is_unlimited() && owner_.server_has_worked();
     }
     [[nodiscard]] bool is_final(const WaitReport& report) const {
+        const bool was_split = !poll_ && split_pause_;  // then nobody has the lock
+        if (report.refused()) return policy_.ends_at_refusal && !was_split;
         return report.is_permanent() && !outlasts(report);
     }
 
