@@ -13,6 +13,7 @@
 #include <stdexcept>
 #include <string>
 #include <thread>
+#include <utility>
 #include <vector>
 
 using namespace std::chrono_literals;
@@ -38,10 +39,24 @@ bool sell(kunci::BatchMutex& mutex, Stock& stock) {
 /// Gives all threads that use a key at the same time one mutex. Its size follows the number of those keys.
 class Mutexes {
   public:
+    /// Has a mutex locked, and keeps that mutex alive.
+    class [[nodiscard]] Lock {
+      public:
+        explicit Lock(std::shared_ptr<kunci::BatchMutex> mutex) : mutex_{std::move(mutex)}, lock_{*mutex_} {}
+        [[nodiscard]] bool held() const { return mutex_->held(); }
+
+      private:
+        std::shared_ptr<kunci::BatchMutex> mutex_;
+        std::lock_guard<kunci::BatchMutex> lock_;
+    };
+
     explicit Mutexes(kunci::LockOperations& locks) : locks_{locks} {}
 
-    std::shared_ptr<kunci::BatchMutex> of(const std::string& key) {
-        const std::lock_guard lock{mutex_};
+    Lock lock(const std::string& key) { return Lock{find_or_make(key)}; }
+
+  private:
+    std::shared_ptr<kunci::BatchMutex> find_or_make(const std::string& key) {
+        const std::lock_guard table_lock{mutex_};
         if (in_use_.size() >= sweep_at_) {
             std::erase_if(in_use_, [](const auto& each) { return each.second.expired(); });
             sweep_at_ = 2 * in_use_.size() + 64;
@@ -51,7 +66,6 @@ class Mutexes {
         return found;
     }
 
-  private:
     kunci::LockOperations& locks_;
     const kunci::LockOptions options_{.ttl = 10s, .wait_timeout = 30s};
     std::mutex mutex_;
@@ -60,7 +74,12 @@ class Mutexes {
 };
 
 bool sell(Mutexes& mutexes, const std::string& item, Stock& stock) {
-    return sell(*mutexes.of("stock:" + item), stock);
+    const auto lock = mutexes.lock("stock:" + item);
+    const int left = stock.load();
+    if (left == 0) return false;
+    if (!lock.held()) throw std::runtime_error("lost the lock");
+    stock.store(left - 1);
+    return true;
 }
 // [/table]
 
@@ -72,12 +91,13 @@ int main(int argc, char** argv) {
     std::atomic<int> sold = 0;
     const auto serve = [&] {
         kunci::RedisLock locks{url};
+        kunci::BatchMutex bestseller{locks, "stock:0"};
         Mutexes mutexes{locks};
         std::vector<std::jthread> requests(16);
         std::size_t count = 0;
         for (std::jthread& each : requests) {
-            each = std::jthread{[&, item = ++count % 2] {
-                while (sell(mutexes, std::to_string(item), stocks.at(item))) ++sold;
+            each = std::jthread{[&, wants_bestseller = ++count % 2 == 0] {
+                while (wants_bestseller ? sell(bestseller, stocks[0]) : sell(mutexes, "1", stocks[1])) ++sold;
             }};
         }
     };

@@ -65,8 +65,8 @@ class BatchMutex {
 
     BatchMutex(const BatchMutex&) = delete;
     BatchMutex& operator=(const BatchMutex&) = delete;
-    /// REQUIRES: no thread waits for the mutex.
-    ~BatchMutex() { KUNCI_ASSERT(waiters_.empty()); }
+    /// REQUIRES: the mutex is unlocked, and no thread waits for it.
+    ~BatchMutex() { KUNCI_ASSERT(owner_.tenure == nullptr && waiters_.empty()); }
 
     /// Blocks until this thread has the lock. Throws the same exceptions as `LockOperations::lock()`.
     ///

@@ -260,6 +260,14 @@ TEST_F(BatchMutex, ends_a_timed_wait_near_its_limit_if_the_server_hangs) {
     EXPECT_THROW(asking.get(), ConnectionError);
 }
 
+TEST(BatchMutexDeathTest, must_not_be_destroyed_while_it_is_locked) {
+    const auto lock_a_temporary = [] {
+        ModelBench bench;
+        kunci::BatchMutex{bench.locks, "k"}.lock();
+    };
+    EXPECT_DEATH(lock_a_temporary(), "~BatchMutex");
+}
+
 TEST_F(BatchMutex, cancels_members_and_the_thread_that_asks_the_server) {
     mutex_.lock();
     auto member = start_thread([&] { mutex_.lock(); });
