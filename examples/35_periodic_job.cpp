@@ -1,13 +1,17 @@
-// A periodic job in a service: of three instances, one runs it in each period. And a test of that, without Redis.
+// Periodic jobs in a service of three instances: one at an interval, with a test that needs no Redis, and one on the clock.
 #include <kunci/hiredis.hpp>
 #include <kunci/run_every.hpp>
 #include <kunci/testing.hpp>
 
+#include "on_the_clock.hpp"
+
 #include <atomic>
 #include <chrono>
+#include <condition_variable>
 #include <cstdio>
 #include <exception>
 #include <functional>
+#include <mutex>
 #include <stop_token>
 #include <string>
 #include <thread>
@@ -33,14 +37,23 @@ void send_digests(const std::stop_token& shutdown, kunci::LockOperations& locks,
 }
 // [/every]
 
-// [date]
-/// Returns true for one caller on each date of UTC. Call it from a timer, as often as you like.
-bool is_first_today(kunci::LockOperations& locks) {
-    const auto today = std::chrono::floor<std::chrono::days>(std::chrono::system_clock::now());
-    const std::string day = std::to_string(today.time_since_epoch().count());
-    return locks.try_acquire("invoices:day-" + day, {.ttl = 48h}).has_value();  // never released
+// [timer]
+/// Each instance calls this on a thread of its own. It returns when `shutdown` stops.
+void send_invoices_at_night(const std::stop_token& shutdown, kunci::LockOperations& locks,
+                            const std::function<bool(const std::stop_token&)>& send) {
+    const on_the_clock::Job job{.key = "invoices", .period = 24h, .offset = 2h + 30min, .work = send};
+    std::mutex mutex;
+    std::unique_lock lock{mutex};
+    std::condition_variable_any timer;
+    do {
+        try {
+            on_the_clock::run_if_due(locks, job, {.cancel = shutdown});
+        } catch (const std::exception& error) {  // of the work, or Redis is down
+            std::fprintf(stderr, "the invoices may be late: %s\n", error.what());
+        }
+    } while (!timer.wait_for(lock, shutdown, 1min, [&] { return shutdown.stop_requested(); }));
 }
-// [/date]
+// [/timer]
 
 bool three_instances_take_three_periods_for_four_runs(const std::string& url) {
     std::atomic<int> runs = 0;
@@ -73,16 +86,29 @@ bool a_daily_job_runs_four_times_in_three_days() {
     // [/test]
 }
 
+bool a_run_on_the_clock_is_repeated_after_a_shutdown() {
+    kunci::testing::InMemoryServer server;
+    kunci::DistributedLock locks{server.connect()};
+    int runs = 0;
+    for (int deploy = 0; deploy < 2; ++deploy) {
+        std::stop_source shutdown;
+        send_invoices_at_night(shutdown.get_token(), locks, [&](const std::stop_token& stop) {
+            ++runs;
+            shutdown.request_stop();
+            return !stop.stop_requested();
+        });
+    }
+    return runs == 2;
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
     const std::string url = argc > 1 ? argv[1] : "redis://127.0.0.1:6379/0";
     const bool keeps_period = three_instances_take_three_periods_for_four_runs(url);
     const bool passes_test = a_daily_job_runs_four_times_in_three_days();
-    kunci::RedisLock locks{url};
-    int firsts = 0;
-    for (int i = 0; i < 5; ++i) firsts += is_first_today(locks) ? 1 : 0;
-    std::printf("keeps the period: %d, passes the test: %d, first today: %d of 5\n", keeps_period,
-                passes_test, firsts);
-    return keeps_period && passes_test && firsts <= 2 ? 0 : 1;  // 0 if it has run today; 2 at midnight
+    const bool repeats = a_run_on_the_clock_is_repeated_after_a_shutdown();
+    std::printf("keeps the period: %d, passes the test: %d, repeats a run: %d\n", keeps_period, passes_test,
+                repeats);
+    return keeps_period && passes_test && repeats ? 0 : 1;
 }
