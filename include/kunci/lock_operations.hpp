@@ -27,6 +27,10 @@
 
 namespace kunci {
 
+namespace detail {
+class PeriodicJob;
+}  // namespace detail
+
 /// Acquires, refreshes and releases locks. This is the interface of `DistributedLock` and `Redlock`. Code
 /// that only uses locks should take a `LockOperations&`.
 ///
@@ -362,6 +366,7 @@ class LockOperations {
   private:
     friend class BatchMutex;
     friend class DistributedMutex;
+    friend class detail::PeriodicJob;
 
     using IfHeld = detail::IfHeld;
 

@@ -27,6 +27,8 @@ namespace periodic {
 /// and missed runs are not made up. A run counts once it has begun: a crash, a loss or an exception does not repeat it.
 /// This is an interval and no calendar, so each run comes a little later in the day.
 ///
+/// `work` has the lock `key` already. If it waits for that lock without a limit, it gets `Errc::would_deadlock`.
+///
 /// The call waits without a limit, whatever `LockOptions::wait_timeout` says, and so outlasts an outage. It throws what
 /// `LockOperations::run_as_leader()` throws: an exception of `work`, and an `Error` that waiting cannot cure. It throws
 /// `std::invalid_argument` if the key or an option is invalid, for `hold_at_least`, `shared` or a `limit` above 1, and
@@ -36,19 +38,7 @@ void run_every(LockOperations& locks, std::string_view key, TimeSpan period, con
                Work&& work) {
     static_assert(!detail::Awaitable<detail::WorkValue<Work, const LockGuard>>,
                   "kunci: run_every would not await this coroutine");
-    detail::PeriodicJob job{locks, key, period, options};
-    while (job.sleep_until_due()) {
-        if constexpr (detail::takes_guard<Work, const LockGuard>) {
-            locks.run_as_leader(key, options, [&](const std::stop_token& stop, const LockGuard& guard) {
-                if (job.begin_run(stop)) static_cast<void>(detail::call_work(work, stop, guard));
-            });
-        } else {
-            // Without the guard, run_as_leader can tell if the work waits for the job's own lock.
-            locks.run_as_leader(key, options, [&](const std::stop_token& stop) {
-                if (job.begin_run(stop)) static_cast<void>(detail::call_work(work, stop));
-            });
-        }
-    }
+    detail::PeriodicJob{locks, key, period, options}.run(work);
 }
 
 }  // namespace periodic

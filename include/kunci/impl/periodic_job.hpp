@@ -2,12 +2,14 @@
 
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/printable.hpp>
+#include <kunci/engine/interface/engine.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/error.hpp>
+#include <kunci/impl/locked_work.hpp>
 #include <kunci/impl/mutex_options.hpp>
 #include <kunci/impl/waiting_thread.hpp>
+#include <kunci/lock_guard.hpp>
 #include <kunci/lock_holders.hpp>
-#include <kunci/lock_label.hpp>
 #include <kunci/lock_operations.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
@@ -25,19 +27,22 @@
 
 namespace kunci::detail {
 
-/// Decides when a job of `run_every` runs, for one thread.
+/// Runs a job of `run_every` when it is due, on one thread.
 ///
 /// Each run begins by writing the job's *record*: a lock that lasts for the period, and that nobody releases. So the
 /// server's expiry is the timer. Between two runs, no process holds a lock, and each only reads the record's time left.
+///
+/// When there is no record, each process tries the job's lock, and does not wait in its queue. A waiter would cost
+/// commands for the whole run, and would begin a second run at once if the server lost its keys.
 class PeriodicJob {
   public:
     /// Throws `std::invalid_argument` if an argument is invalid.
     PeriodicJob(LockOperations& locks, std::string_view key, TimeSpan period, const LockOptions& options)
         : locks_{locks},
+          key_{key},
           record_{std::string{key}.append(next_run_suffix)},
           period_{period.value()},
-          label_{options.label},
-          cancel_{options.cancel},
+          options_{options},
           thread_{locks.clock(), key, options.cancel} {
         const auto refuse = [key](const char* why) {
             throw std::invalid_argument("kunci: run_every of " + printable(key) + ' ' + why);
@@ -49,45 +54,101 @@ class PeriodicJob {
             refuse("needs a period from 10 ms to 100 years");
         locks_.validate(key, options);
         locks_.validate(record_, {.ttl = record_ttl()});
+        options_.wait_timeout = (TimeSpan::max)();
     }
 
-    /// Returns true when a run may be due, and false once the job is cancelled.
-    [[nodiscard]] bool sleep_until_due() {
-        if (std::exchange(has_tried_in_vain_, true)) sleep((std::min)(period_ / 10, longest_pause));
-        while (!cancel_.stop_requested()) {
+    /// Returns once the job is cancelled.
+    template <typename Work>
+    void run(Work& work) {
+        while (std::optional<LockGuard> guard = lock_when_due()) {
+            // The work gets only a const guard, so serve_term may treat it as work that cannot release the lock.
+            const auto run_once = [&](const std::stop_token& stop) {
+                if (begin_run(stop)) static_cast<void>(call_work(work, stop, std::as_const(*guard)));
+            };
+            LockOperations::serve_term(*guard, options_.cancel, run_once);
+        }
+    }
+
+  private:
+    static constexpr Duration shortest_period = std::chrono::milliseconds{10};
+    static constexpr Duration longest_first_pause = std::chrono::seconds{1};
+    /// A record can end early: an operator deletes it, or it is what a failed write has left for a moment.
+    static constexpr std::chrono::milliseconds longest_sleep = std::chrono::minutes{1};
+    /// Redis keeps a key during the millisecond in which its time left is 0.
+    static constexpr std::chrono::milliseconds last_millisecond{1};
+    /// If so many have had the lock without a record, other work keeps it busy, and tries could fail for ever. Two may
+    /// be a long run, and the next run in the moment before it writes its record.
+    static constexpr int holders_before_queueing = 3;
+
+    /// What has happened since this thread has last seen or written a record.
+    struct Overdue {
+        Duration pause{0};  // before the next read of the record
+        bool was_refused = false;
+        int holders = 0;
+        std::string last_holder = {};  // its digest
+    };
+
+    /// Returns the job's lock when a run may be due, and nothing once the job is cancelled.
+    [[nodiscard]] std::optional<LockGuard> lock_when_due() try {
+        while (true) {
+            sleep_until_due();
+            if (options_.cancel.stop_requested()) return std::nullopt;
+            if (overdue_.was_refused) note_holder();
+            if (overdue_.holders >= holders_before_queueing) return locks_.lock(key_, options_);
+            if (auto guard = locks_.lock_if_free(key_, options_, IfHeld::return_empty)) return guard;
+            overdue_.was_refused = true;
+            overdue_.pause = (std::max)(overdue_.pause, first_pause());
+        }
+    } catch (const WaitCancelled&) {
+        return std::nullopt;
+    }
+
+    /// Also returns when the job is cancelled.
+    void sleep_until_due() {
+        sleep(overdue_.pause);
+        while (!options_.cancel.stop_requested()) {
             const std::optional<Duration> left = read_time_left();
-            if (!left) return true;
+            if (!left) return;
+            overdue_ = {};
             sleep(*left);
         }
-        return false;
+    }
+
+    /// Backs off while one holder keeps the lock, as a run does that takes longer than the period.
+    void note_holder() {
+        std::string holder = locks_.engine_->digest_of_holder(key_);
+        if (!holder.empty() && holder == overdue_.last_holder) return back_off();
+        ++overdue_.holders;
+        overdue_.pause = first_pause();
+        if (!holder.empty()) overdue_.last_holder = std::move(holder);
     }
 
     /// Writes the record, unless another process has been quicker. Returns true if the work is to run now. Throws an
     /// `Error` that waiting cannot cure. REQUIRES: this thread holds the job's lock, and `stop` is the work's token.
     [[nodiscard]] bool begin_run(const std::stop_token& stop) try {
+        overdue_ = {.pause = (std::max)(overdue_.pause, first_pause())};
         std::optional<LockToken> record =
-            locks_.try_acquire(record_, {.ttl = record_ttl(), .cancel = stop, .label = label_});
+            locks_.try_acquire(record_, {.ttl = record_ttl(), .cancel = stop, .label = options_.label});
         if (!record) return false;
         if (stop.stop_requested()) {
             static_cast<void>(locks_.release(*record));  // so that another process makes this run
             return false;
         }
-        has_tried_in_vain_ = false;
+        overdue_ = {};
         return true;
     } catch (const Error& error) {
         if (is_permanent(error.errc())) throw;
         return false;
     }
 
-  private:
-    static constexpr Duration shortest_period = std::chrono::milliseconds{10};
-    static constexpr Duration longest_pause = std::chrono::seconds{1};
-    /// A record can end early: an operator deletes it, or it is what a failed write has left for a moment.
-    static constexpr std::chrono::milliseconds longest_sleep = std::chrono::minutes{1};
-    /// Redis keeps a key during the millisecond in which its time left is 0.
-    static constexpr std::chrono::milliseconds last_millisecond{1};
+    [[nodiscard]] Duration first_pause() const { return (std::min)(period_ / 10, longest_first_pause); }
 
-    /// Returns how long to sleep before the next read. Empty if there is no record, and after a failure: the wait for the
+    /// A pause of a whole period could miss the record of the next run.
+    void back_off() {
+        overdue_.pause = (std::min)({2 * overdue_.pause, period_ / 2, Duration{longest_sleep}});
+    }
+
+    /// Returns how long to sleep before the next read. Empty if there is no record, and after a failure: the try of the
     /// job's lock then reports the failure, and knows whether it will pass.
     [[nodiscard]] std::optional<Duration> read_time_left() const {
         std::error_code error;
@@ -102,12 +163,12 @@ class PeriodicJob {
     void sleep(Duration time) { thread_.sleep_until(saturating_add(locks_.now(), time)); }
 
     LockOperations& locks_;
+    const std::string key_;
     const std::string record_;
     const Duration period_;
-    const LockLabel label_;
-    const std::stop_token cancel_;
+    LockOptions options_;
     WaitingThread thread_;
-    bool has_tried_in_vain_ = false;  // a run seemed due, and this thread did not begin it
+    Overdue overdue_;
 };
 
 }  // namespace kunci::detail

@@ -4,6 +4,7 @@
 
 #include "support/cluster.hpp"
 #include "support/locks_on_redis.hpp"
+#include "support/recording_observer.hpp"
 #include "support/sentinel_group.hpp"
 #include "support/server_faults.hpp"
 #include "support/thrown_by.hpp"
@@ -30,14 +31,15 @@ class PeriodicJobs : public ::testing::Test {
     using Work = std::function<void(const std::stop_token&)>;
 
     [[nodiscard]] std::jthread instance(
-        LockOperations& locks, TimeSpan period, Work work = [](const auto&) {}) {
-        return std::jthread{[this, &locks, period, work = std::move(work)](const std::stop_token& shutdown) {
-            run_every(locks, "job", period, {.ttl = 500ms, .cancel = shutdown},
-                      [&](const std::stop_token& stop) {
-                          note_run();
-                          work(stop);
-                      });
-        }};
+        LockOperations& locks, TimeSpan period, Work work = [](const auto&) {}, TimeSpan ttl = 500ms) {
+        return std::jthread{
+            [this, &locks, period, ttl, work = std::move(work)](const std::stop_token& shutdown) {
+                run_every(locks, "job", period, {.ttl = ttl, .cancel = shutdown},
+                          [&](const std::stop_token& stop) {
+                              note_run();
+                              work(stop);
+                          });
+            }};
     }
 
     [[nodiscard]] std::size_t runs() const {
@@ -75,6 +77,40 @@ TEST_F(PeriodicJobs, run_once_in_each_period_on_three_instances) {
     for (Locks& each : clients) instances.push_back(instance(each, 100ms));
     ASSERT_TRUE(runs_reach(10));
     expect_a_period_for_each_run(100ms);
+}
+
+TEST_F(PeriodicJobs, have_no_instance_in_the_queue_during_a_long_run) {
+    const RedisServer server;
+    Locks running = client(server);
+    const auto first = instance(
+        running, 50ms,
+        [&](const std::stop_token& stop) {
+            EXPECT_TRUE(poll_until([&] { return stop.stop_requested(); }, 60s));
+        },
+        30s);
+    ASSERT_TRUE(runs_reach(1));
+    RecordingObserver observer;
+    Locks watched = client(server, {.operation_timeout = 10s, .observer = &observer});
+    const auto second = instance(watched, 50ms);
+    ASSERT_TRUE(poll_until([&] { return observer.count(Event::Kind::refused) >= 10; }, 20s));
+    EXPECT_EQ(running.holders("job").waiters, 0U);
+    EXPECT_EQ(runs(), 1U);
+}
+
+TEST_F(PeriodicJobs, get_their_turn_at_a_lock_that_other_work_keeps_busy) {
+    const RedisServer server;
+    std::vector<std::jthread> workers(3);
+    for (std::jthread& each : workers) {
+        each = std::jthread{[&](const std::stop_token& stop) {
+            Locks locks = client(server);
+            while (!stop.stop_requested())
+                locks.with_lock("job", {.wait_timeout = 60s}, [] { let_pass(5ms); });
+        }};
+    }
+    Locks locks = client(server);
+    ASSERT_TRUE(poll_until([&] { return locks.holders("job").waiters == 2U; }, 20s));
+    const auto only = instance(locks, 100ms);
+    EXPECT_TRUE(runs_reach(5));
 }
 
 TEST_F(PeriodicJobs, are_not_repeated_when_an_instance_is_cut_off_in_its_run) {

@@ -1,3 +1,4 @@
+#include <kunci/recursive_mutex.hpp>
 #include <kunci/run_every.hpp>
 
 #include "support/mentions.hpp"
@@ -12,6 +13,7 @@
 #include <mutex>
 #include <stdexcept>
 #include <stop_token>
+#include <string>
 #include <string_view>
 #include <thread>
 #include <utility>
@@ -125,6 +127,38 @@ TEST_F(RunEvery, waits_for_another_holder_of_the_lock_of_the_job) {
     EXPECT_EQ(runs(), Minutes{5});
 }
 
+TEST_F(RunEvery, does_not_wait_for_the_lock_during_a_run_even_if_that_is_longer_than_the_period) {
+    const auto long_run = [&](const std::stop_token& stop) { work_for(150min, stop); };
+    start(bench_.stranger, long_run);
+    start(bench_.locks, long_run);
+    pass(329min);
+    EXPECT_EQ(runs(), (Minutes{0, 150, 300}));
+    EXPECT_EQ(bench_.observer.count(Event::Kind::waiting), 0U);
+    EXPECT_LT(bench_.observer.count(Event::Kind::refused),
+              200U);  // one for each minute over the period
+}
+
+TEST_F(RunEvery, goes_back_to_its_record_if_another_instance_has_been_quicker) {
+    const auto quicker = bench_.stranger.acquire("job", {.ttl = 1h});
+    start(bench_.locks);
+    static_cast<void>(bench_.stranger.acquire("job@kunci-next-run", {.ttl = 1h}));
+    bench_.server.clear_commands();
+    pass(10min);
+    EXPECT_EQ(bench_.server.command_count(), 10U);
+}
+
+TEST_F(RunEvery, waits_for_a_lock_that_other_work_keeps_busy) {
+    for (int holder = 0; holder < 5; ++holder) {
+        bench_.server.command(
+            {"SET", "lock:job", std::string(31, 'a') + std::to_string(2 * holder), "EX", "9"});
+        if (holder == 0) start(bench_.locks);
+        pass(1s);
+    }
+    EXPECT_EQ(bench_.observer.count(Event::Kind::waiting), 1U);
+    pass(20s);
+    EXPECT_EQ(runs(), Minutes{0});
+}
+
 TEST_F(RunEvery, stops_a_run_that_has_lost_its_lock_and_does_not_repeat_it) {
     start(bench_.locks, [&](const std::stop_token& stop) {
         if (runs().size() == 1) work_for(24h, stop);
@@ -152,6 +186,21 @@ TEST_F(RunEvery, outlasts_an_outage_at_the_time_of_a_run) {
     bench_.faults.mend_link();
     pass(1min);
     EXPECT_EQ(runs(), (Minutes{0, 62}));
+}
+
+TEST_F(RunEvery, outlasts_an_unknown_error_in_an_instance_that_has_only_read_the_record) {
+    static_cast<void>(bench_.stranger.acquire("job@kunci-next-run", {.ttl = 5min}));
+    start(bench_.locks);
+    bench_.faults.reply(Reply::error("ERR the quota is used up"), {.times = 6});
+    pass(6min);
+    EXPECT_TRUE(bench_.faults.used_up());
+    EXPECT_GE(bench_.observer.count(Event::Kind::trouble), 1U);
+    EXPECT_EQ(runs(), Minutes{5});
+}
+
+TEST_F(RunEvery, throws_an_unknown_error_of_a_server_that_has_never_worked) {
+    bench_.faults.reply(Reply::error("ERR this is no Redis"), {.times = 100});
+    EXPECT_EQ(thrown_by([&] { run_every(bench_.locks, "job", 1h, {}, [] {}); }).code(), Errc::server_refused);
 }
 
 TEST_F(RunEvery, misses_no_run_if_the_write_of_its_record_fails) {
@@ -188,6 +237,16 @@ TEST_F(RunEvery, gives_the_work_its_guard_and_labels_the_record) {
 TEST_F(RunEvery, tells_work_that_waits_for_the_lock_of_its_own_job) {
     const auto wait = [&] { bench_.locks.with_lock("job", {.wait_timeout = TimeSpan::max()}, [] {}); };
     EXPECT_EQ(thrown_by([&] { run_every(bench_.locks, "job", 1h, {}, wait); }).code(), Errc::would_deadlock);
+    bench_.server.command({"DEL", record});
+    RecursiveMutex mutex{bench_.locks, "job"};
+    const auto with_guard = [&](const LockGuard& /*guard*/) { mutex.lock(); };
+    EXPECT_TRUE(mentions(thrown_by([&] { run_every(bench_.locks, "job", 1h, {}, with_guard); }).what(),
+                         "leave out the inner lock"));
+}
+
+TEST_F(RunEvery, tells_a_caller_that_holds_the_lock_of_the_job) {
+    const auto job = [&] { run_every(bench_.locks, "job", 1h, {}, [] {}); };
+    EXPECT_EQ(thrown_by([&] { bench_.locks.with_lock("job", {}, job); }).code(), Errc::would_deadlock);
 }
 
 TEST_F(RunEvery, sends_nothing_if_it_is_cancelled_or_an_argument_is_invalid) {

@@ -19,6 +19,7 @@
 #include <optional>
 #include <span>
 #include <stop_token>
+#include <string>
 #include <string_view>
 #include <system_error>
 #include <vector>
@@ -139,6 +140,8 @@ class Engine {
     [[nodiscard]] virtual bool refresh(const LockToken& token, TimeSpan ttl, std::error_code* error) = 0;
     [[nodiscard]] virtual std::optional<LockHolders> holders(std::string_view key,
                                                              std::error_code* error) = 0;
+    /// Returns a text that stays the same for as long as one holder keeps the lock. It is empty if no holder is found.
+    [[nodiscard]] virtual std::string digest_of_holder(std::string_view key) = 0;
 
     /// Makes the next wait for `key` start at the front of its queue. For a caller that has not used its turn.
     virtual void give_first_position(std::string_view key) = 0;

@@ -9,6 +9,7 @@
 #include <kunci/time.hpp>
 
 #include <optional>
+#include <string>
 
 namespace kunci::detail::tasks {
 
@@ -26,8 +27,12 @@ class HoldersRead {
         if (pump_.drive(query_)) return query_.wake_at();
         holders = query_.answer();
         if (!holders) result.failure = query_.failure(client_.address_of());
+        if (holders && !holders->list.empty()) client_.state.note_working();
         return std::nullopt;
     }
+
+    /// See `protocol::HoldersTally::digest_of_holder`.
+    [[nodiscard]] std::string digest_of_holder() const { return query_.digest_of_holder(); }
 
     /// At the end of the task, there are either holders or a failure.
     std::optional<LockHolders> holders;

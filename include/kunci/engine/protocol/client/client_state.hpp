@@ -134,7 +134,7 @@ class ClientState {
         terms.queue_node = static_cast<std::uint8_t>(queue_node_.at(now));
     }
 
-    /// Whether the servers have ever granted or refused this client a lock.
+    /// Whether the servers have ever granted or refused this client a lock, or shown it a holder.
     [[nodiscard]] bool has_worked() const { return has_worked_.load(std::memory_order_relaxed); }
     void note_working() {
         if (!has_worked()) has_worked_.store(true, std::memory_order_relaxed);

@@ -141,7 +141,8 @@ inline constexpr std::string_view words_of_fork = "this process was forked, and 
 /// The failure of an acquire that would wait for ever for its own thread.
 [[nodiscard]] inline Failure failure_of_deadlock(std::string_view key) {
     const std::string detail =
-        "this thread holds it already, and would wait for ever; to nest locks, both must be a RecursiveMutex";
+        "this thread holds it already, and would wait for ever; leave out the inner lock, or give it "
+        "another key; only a RecursiveMutex can be locked inside itself";
     return {.code = Errc::would_deadlock, .what = words_of_failure("acquire", key, detail), .detail = detail};
 }
 

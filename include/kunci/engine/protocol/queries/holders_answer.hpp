@@ -102,6 +102,14 @@ class HoldersTally {
         return sum;
     }
 
+    /// Returns the lowest digest that a quorum has, or an empty string.
+    [[nodiscard]] std::string digest_of_holder() const {
+        for (const auto& [digest, copies] : copies_) {
+            if (copies.size() >= quorum_) return digest;
+        }
+        return {};
+    }
+
   private:
     [[nodiscard]] std::size_t count(bool LockHolders::*flag) const {
         return algo::count_if(answers_, [flag](const LockHolders& each) { return each.*flag; });

@@ -23,6 +23,7 @@
 #include <memory>
 #include <new>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -73,6 +74,8 @@ class HoldersQuery {
     [[nodiscard]] std::optional<LockHolders> answer() const {
         return tally_.has_quorum() ? std::optional{tally_.result()} : std::nullopt;
     }
+
+    [[nodiscard]] std::string digest_of_holder() const { return tally_.digest_of_holder(); }
 
     [[nodiscard]] Failure failure(const AddressOf& address_of) const {
         KUNCI_ASSERT(!tally_.has_quorum());
