@@ -196,11 +196,15 @@ class Listing {
     /// Whether the cursor's server lacks most locks in a sample of `other`. The counts alone prove nothing: they include
     /// keys that have expired, and the search has deleted those on this server.
     [[nodiscard]] bool lacks_locks_of(std::size_t other) const {
-        const Command scan =
-            Command{"SCAN"}.add(0).add("MATCH").add(pattern_).add("COUNT").add(largest_count);
-        const Outcome outcome = servers_.calls({}).execute(other, 0, scan, servers_.deadline());
-        if (!outcome.has_reply() || outcome.reply().elements().size() != 2) return false;
-        const std::vector<std::string> sample = names_of(outcome.reply().elements()[1].elements());
+        std::vector<std::string> sample;
+        try {
+            const Outcome outcome = SearchedMaster{servers_, other, {}}.scan("0", pattern_, largest_count);
+            const std::vector<Reply>& parts = outcome.reply().elements();
+            if (parts.size() != 2) return false;
+            sample = keys_with_name(parts[1].elements());
+        } catch (const MasterFailed&) {
+            return false;  // the search of that server will report it
+        }
         const Cursor as_if_done{.server = other, .searched = Cursor::bit_of(cursor_.server)};
         return 2 * not_yet_found(servers_, as_if_done, sample).size() > sample.size();
     }
@@ -280,21 +284,22 @@ class Listing {
         }
     }
 
-    [[nodiscard]] std::vector<std::string> names_of(const std::vector<Reply>& keys) const {
-        std::vector<std::string> names;
-        for (const Reply& key : keys) {
-            if (key.text().size() > servers_.key_prefix().size())
-                names.push_back(key.text().substr(servers_.key_prefix().size()));
+    /// Leaves out a key that is only the key prefix, because no lock has an empty name.
+    [[nodiscard]] std::vector<std::string> keys_with_name(const std::vector<Reply>& scanned) const {
+        std::vector<std::string> keys;
+        for (const Reply& key : scanned) {
+            if (key.text().size() > servers_.key_prefix().size()) keys.push_back(key.text());
         }
-        return names;
+        return keys;
     }
 
-    [[nodiscard]] Found sort_out(const std::vector<Reply>& keys) const {
-        std::vector<std::string> names = names_of(keys);
-        if (leaves_out_repeats_) names = not_yet_found(servers_, cursor_, std::move(names));
+    [[nodiscard]] Found sort_out(const std::vector<Reply>& scanned) const {
+        std::vector<std::string> keys = keys_with_name(scanned);
+        if (leaves_out_repeats_) keys = not_yet_found(servers_, cursor_, std::move(keys));
         Found found;
-        for (std::string& name : names) {
-            if (!is_bookkeeping(servers_.key_prefix() + name)) {
+        for (const std::string& key : keys) {
+            std::string name = key.substr(servers_.key_prefix().size());
+            if (!is_bookkeeping(key)) {
                 found.locks.push_back(std::move(name));
             } else if (name.ends_with(last_runs_suffix) && name != last_runs_suffix) {
                 found.jobs.push_back(std::move(name));

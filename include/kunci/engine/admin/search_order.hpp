@@ -63,34 +63,33 @@ class KeyCounts {
     std::vector<std::optional<std::uint64_t>> counts_;
 };
 
-/// Returns those of `names` for which no searched server has the same value as the cursor's server. Another value may be
-/// that of a rival's try, which the search has not seen. It keeps a name if a server does not answer.
+/// Returns those of `keys` for which no searched server has the same value as the cursor's server. Another value may be
+/// that of a rival's try, which the search has not seen. It keeps a key if a server does not answer.
 [[nodiscard]] inline std::vector<std::string> not_yet_found(const Servers& servers, const Cursor& cursor,
-                                                            std::vector<std::string> names) {
-    if (cursor.searched == 0) return names;
+                                                            std::vector<std::string> keys) {
+    if (cursor.searched == 0) return keys;
     std::vector<Command> commands;
-    commands.reserve(names.size());
-    for (const std::string& name : names)
-        commands.push_back(Command{"GET"}.add_key(servers.key_prefix() + name));
-    std::vector<Outcomes> outcomes(servers.size(), {std::vector<Outcome>(names.size(), Fault{})});
+    commands.reserve(keys.size());
+    for (const std::string& key : keys) commands.push_back(Command{"GET"}.add_key(key));
+    std::vector<Outcomes> outcomes(servers.size(), {std::vector<Outcome>(keys.size(), Fault{})});
     servers.ask_again(outcomes, commands, {}, [&](std::size_t server, std::size_t) {
         return server == cursor.server || cursor.was_searched(server);
     });
 
     // The value of a shared lock is the error WRONGTYPE.
-    const auto was_found = [&](std::size_t name) {
-        const Outcome& here = outcomes[cursor.server].of_commands[name];
+    const auto was_found = [&](std::size_t key) {
+        const Outcome& here = outcomes[cursor.server].of_commands[key];
         if (servers.error_in(cursor.server, here)) return false;
         for (std::size_t server = 0; server < servers.size(); ++server) {
-            const Outcome& there = outcomes[server].of_commands[name];
+            const Outcome& there = outcomes[server].of_commands[key];
             if (cursor.was_searched(server) && there.has_reply() && there.reply() == here.reply())
                 return true;
         }
         return false;
     };
     std::vector<std::string> kept;
-    for (std::size_t i = 0; i < names.size(); ++i) {
-        if (!was_found(i)) kept.push_back(std::move(names[i]));
+    for (std::size_t i = 0; i < keys.size(); ++i) {
+        if (!was_found(i)) kept.push_back(std::move(keys[i]));
     }
     return kept;
 }
