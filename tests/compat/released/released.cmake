@@ -68,13 +68,17 @@ set(released_with_redis
 set(released_header_only
     27c95ef_headers.cpp
     9e9e210_assert.cpp)
+# These are only compiled, alone and as for kunci::prebuilt, where the headers include least.
+set(released_prebuilt
+    c4a466b_includes.cpp)
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]*.cpp" ${released_without_redis} ${released_with_hiredis}
-    ${released_with_redis} ${released_header_only})
+    ${released_with_redis} ${released_header_only} ${released_prebuilt})
 
 if(NOT TARGET kunci::hiredis)
     set(released_with_hiredis "")
     set(released_with_redis "")
     set(released_header_only "")
+    set(released_prebuilt "")
 endif()
 
 # The other files become one program, which takes a third of the time to compile. So their `main` needs a `return`, and their
@@ -105,6 +109,14 @@ foreach(file IN LISTS released_header_only)
     cmake_path(GET file STEM name)
     kunci_add_program(kunci_released_${name} 20 HEADER_ONLY compat/released/${file})
     kunci_add_test(released.${name} LABEL released COMMAND $<TARGET_FILE:kunci_released_${name}>)
+endforeach()
+
+foreach(file IN LISTS released_prebuilt)
+    cmake_path(GET file STEM name)
+    add_library(kunci_released_${name} OBJECT compat/released/${file})
+    target_link_libraries(kunci_released_${name} PRIVATE kunci::hiredis kunci_dev_settings)
+    target_compile_definitions(kunci_released_${name} PRIVATE KUNCI_COMPILED KUNCI_PREBUILT)
+    kunci_suite_needs(released kunci_released_${name})
 endforeach()
 
 set(released_scripts 4c91b89_command.sh 9e9e210_command.sh ab1d898_command.sh c4a466b_command.sh c5b4313_command.sh)
