@@ -7,6 +7,7 @@
 #include "address_map.hpp"
 #include "command_line.hpp"
 #include "environment.hpp"
+#include "error_output.hpp"
 #include "error_text.hpp"
 #include "flag_names.hpp"
 #include "help.hpp"
@@ -368,6 +369,7 @@ class Subcommands {
         }
         if (run_.restart && app.count("--wait-timeout") == 0)
             run_.lock.wait_timeout = (kunci::TimeSpan::max)();
+        error_output().never_block();
         if (app.count("--once-per") > 0 && !is_periodic)
             say("with --once-per 0 the job runs each time; give a period from 1s on, or leave the option "
                 "out");

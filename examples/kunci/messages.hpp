@@ -4,8 +4,9 @@
 #include <kunci/adapters/hiredis/url_text.hpp>
 #include <kunci/detail/printable.hpp>
 
+#include "error_output.hpp"
+
 #include <fcntl.h>
-#include <poll.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -100,13 +101,9 @@ inline constexpr std::string_view name_in_messages = "kunci: ";
     return text.starts_with(name_in_messages) ? text.substr(name_in_messages.size()) : text;
 }
 
-/// Prints one line to stderr. A single write keeps the lines of several processes from mixing. If stderr is
-/// full, the line is dropped so that the caller does not block. The line has the name once.
+/// Prints one line to stderr. The line has the name once.
 inline void say(std::string_view text) {
-    const std::string line = std::string{name_in_messages} + printable(without_name(text)) + '\n';
-    pollfd interest{STDERR_FILENO, POLLOUT, 0};
-    if (::poll(&interest, 1, 0) == 0) return;
-    [[maybe_unused]] const ssize_t written = ::write(STDERR_FILENO, line.data(), line.size());
+    error_output().print(std::string{name_in_messages} + printable(without_name(text)) + '\n');
 }
 
 /// True if stderr is a terminal, so that a human is likely to read `say` now. Under cron, any output becomes
