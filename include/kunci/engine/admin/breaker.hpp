@@ -15,6 +15,7 @@
 #include <kunci/engine/admin/readings.hpp>
 #include <kunci/engine/admin/replacement.hpp>
 #include <kunci/engine/admin/servers.hpp>
+#include <kunci/engine/admin/spared_keys.hpp>
 #include <kunci/engine/admin/tenures.hpp>
 #include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/error.hpp>
@@ -39,17 +40,6 @@
 #include <vector>
 
 namespace kunci::detail::admin {
-
-/// Whether a break of many locks leaves the key alone, because it is no lock of kunci, or a record of `kunci run`.
-[[nodiscard]] inline bool is_spared(const Reading& lock) {
-    // A time slot that 0.1.0 has claimed looks like a held lock, so its name must decide.
-    if (is_bookkeeping(lock.lock_key) || is_window_key(lock.lock_key)) return true;
-    // An application may keep its data under the key prefix. A checksum looks like a token, but every lock expires.
-    if (lock.status.is_stuck || lock.status.time_left == (std::chrono::milliseconds::max)()) return true;
-    if (lock.secrets.empty() || lock.status.has_other_type)
-        return lock.status.state == LockStatus::State::foreign && !may_be_shared(lock.status);
-    return !is_rest(lock) && !is_token(lock.secrets.front());
-}
 
 /// One lock to break, and what has become of it.
 struct Break {
@@ -126,7 +116,7 @@ class Breaker {
     [[nodiscard]] std::optional<Replacement> plan(Break& wanted, const Reading& lock) const {
         using State = LockStatus::State;
         const LockStatus& status = lock.status;
-        const bool is_left_alone = scope_ == Scope::bulk && is_spared(lock);
+        const bool is_left_alone = scope_ == Scope::bulk && is_spared(lock, servers_);
         const std::string_view tenure = wanted.tenure.value_or(status.tenure);
         std::vector<std::string> secrets = secrets_in(tenure, lock);
         std::erase_if(secrets, [&](const std::string& each) { return would_shorten_notice(each, status); });

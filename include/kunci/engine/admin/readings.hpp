@@ -49,6 +49,9 @@ struct Reading {
     std::vector<std::string> secrets = {};
     /// Of the key on any server.
     std::chrono::milliseconds longest_time_left = {};
+    /// Whether that value lacks an expiry on any server. Keys that are no strings all count as one value, although a
+    /// foreign key may stand beside a group. So for those, `status.time_left` decides.
+    bool is_permanent = false;
 };
 
 /// So many locks are read at once. Each round must fit into one operation timeout.
@@ -83,6 +86,7 @@ void in_rounds(std::span<Item> all, const auto& use) {
         lock.on_servers = times.size();
         std::ranges::sort(times, std::greater{});
         lock.time_left = times[(std::min)(quorum, times.size()) - 1];  // after that, no quorum has the key
+        reading.is_permanent = (each ? times.front() : lock.time_left) == (milliseconds::max)();
     }
     lock.label = label_of(value);
     if (!value.empty()) {

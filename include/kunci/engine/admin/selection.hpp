@@ -4,10 +4,10 @@
 
 #include <kunci/adapters/admin/types.hpp>
 #include <kunci/detail/printable.hpp>
-#include <kunci/engine/admin/breaker.hpp>
 #include <kunci/engine/admin/listing.hpp>
 #include <kunci/engine/admin/readings.hpp>
 #include <kunci/engine/admin/servers.hpp>
+#include <kunci/engine/admin/spared_keys.hpp>
 #include <kunci/engine/admin/tenures.hpp>
 #include <kunci/lock_token.hpp>
 
@@ -89,11 +89,11 @@ class Selector {
 
     void add(Reading& lock) {
         LockStatus& status = lock.status;
-        const bool is_breakable = !status.is_free() && !is_spared(lock);
+        const bool is_left_alone = !status.is_free() && is_spared(lock, servers_);
+        const bool is_breakable = !status.is_free() && !is_left_alone;
         if (is_breakable && (!is_by_label() || narrow_to_label(lock))) {
             selected_.locks.push_back(std::move(status));
-        } else if (!selection_.names.empty() ||
-                   (is_spared(lock) && !status.is_free() && is_wanted(status.label))) {
+        } else if (!selection_.names.empty() || (is_left_alone && is_wanted(status.label))) {
             selected_.spared.push_back(std::move(status));
         }
     }
