@@ -364,8 +364,9 @@ class Subcommands {
         if (const std::size_t count = run_.servers.urls.size(); count % 2 == 0) {
             throw std::invalid_argument(
                 "a quorum needs an odd number of servers, not " + std::to_string(count) +
-                "; spaces and commas separate independent servers, and nodes that belong together go into "
-                "one URL with redis+sentinel:// or redis+cluster://");
+                "; name all servers, also those that are down; spaces and commas separate independent "
+                "servers, and nodes that belong together go into one URL with redis+sentinel:// or "
+                "redis+cluster://");
         }
         if (run_.restart && app.count("--wait-timeout") == 0)
             run_.lock.wait_timeout = (kunci::TimeSpan::max)();

@@ -23,11 +23,12 @@ using Addresses = std::vector<std::string>;
 inline void check_nodes(const Addresses& addresses) {
     const std::size_t nodes = addresses.size();
     if (nodes < 3 || nodes % 2 == 0 || nodes > most_nodes) {
-        throw std::invalid_argument("kunci: a Redlock needs an odd number of servers from 3 to " +
-                                    std::to_string(most_nodes) + ", not " + std::to_string(nodes) +
-                                    (nodes % 2 == 0 && nodes > 2
-                                         ? ": one more than an odd number tolerates no further failure"
-                                         : ""));
+        std::string why = "kunci: a Redlock needs an odd number of servers from 3 to " +
+                          std::to_string(most_nodes) + ", not " + std::to_string(nodes);
+        if (nodes % 2 == 0 && nodes > 2) why += ": one more than an odd number tolerates no further failure";
+        // Whoever has left out a dead server must not go on to leave out another.
+        if (nodes < most_nodes) why += "; name all servers, also those that are down";
+        throw std::invalid_argument(why);
     }
     for (auto each = addresses.begin(); each != addresses.end(); ++each) {
         if (!each->empty() && std::find(addresses.begin(), each, *each) != each) {
