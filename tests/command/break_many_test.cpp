@@ -126,6 +126,67 @@ TEST_F(BreakMany, spares_a_holder_that_has_come_during_the_question) {
     EXPECT_EQ(keys(), "job:2 job:4 job:daily@last-run job:foreign mail");
 }
 
+TEST_F(BreakMany, takes_yes_for_an_answer_and_nothing_else) {
+    const auto is_broken_after = [this](const char* answer) {
+        server_.command({"SET", "lock:asked", std::string(32, 'a'), "EX", "600"});
+        const PseudoTerminal terminal;
+        terminal.type(answer);
+        const Result result =
+            result_of(Program{{"break", "--prefix=asked", "--notice=0", "--operation-timeout=10s"},
+                              {.url = server_.url(), .input = terminal.path()}});
+        const bool is_broken = server_.cli({"EXISTS", "lock:asked"}) == "0";
+        EXPECT_EQ(result.exit_code, is_broken ? 0 : 1) << result.err;
+        return is_broken;
+    };
+    for (const char* answer : {"Y\n", "yes\n", "YES\n", " Yes \n"})
+        EXPECT_TRUE(is_broken_after(answer)) << answer;
+    for (const char* answer : {"\n", "no\n", "yesterday\n", "yes, but\n", "y n\n"})
+        EXPECT_FALSE(is_broken_after(answer)) << answer;
+}
+
+TEST_F(BreakMany, says_that_nothing_matches) {
+    for (const Arguments& each : {Arguments{"--label-prefix", "web-4:"}, Arguments{"--prefix", "jobs"},
+                                  Arguments{"gone", "--json", "--", "lost"}}) {
+        const Result result = break_at_once(each);
+        EXPECT_EQ(result.exit_code, 0);
+        EXPECT_EQ(result.err, "kunci: no lock matches under the key prefix \"lock:\"\n");
+    }
+    EXPECT_EQ(keys(), all_keys_);
+    EXPECT_FALSE(contains(break_at_once({"--all"}).err, "no lock matches"));
+}
+
+TEST_F(BreakMany, names_the_locks_that_an_interrupted_break_by_label_has_left_taken) {
+    static_cast<void>(locks_.acquire("pool", {.ttl = 1h, .limit = 3, .label = "web-3:pool"}));
+    const Arguments by_label{"break", "--label-prefix", "web-3:", "--yes", "--notice", "lease"};
+    {
+        PseudoTerminal terminal;
+        Arguments unhurried_break = by_label;
+        unhurried_break.emplace_back("--operation-timeout=10s");
+        const Program breaker = terminal.run(server_.url(), unhurried_break);
+        ASSERT_TRUE(poll_until([&] { return contains(terminal.shown(), "the notice ends in "); }, 60s));
+        ::kill(breaker.pid(), SIGKILL);
+    }
+    const Result again = kunci_on(server_, by_label);
+    EXPECT_EQ(again.exit_code, 0);
+    EXPECT_PRED2(contains, again.err, "no lock matches");
+    EXPECT_PRED2(contains, again.err,
+                 "still running for 4 locks: job:1, job:2, mail, ...; --label 'being broken'");
+    EXPECT_PRED2(contains, break_at_once({"--prefix=ma", "--label=web-3:mail"}).err, "for 1 lock: mail;");
+    EXPECT_PRED2(contains, break_at_once({"--label=being broken"}).out, "broke 4 of 4 locks");
+    EXPECT_EQ(keys(), "job:3 job:daily@last-run job:foreign");
+}
+
+TEST(BreakManyOfRedlock, asks_for_the_server_that_was_left_out) {
+    ThreeServers servers;
+    const std::string two = servers[0].url() + ' ' + servers[1].url();
+    for (const Arguments& each : {Arguments{"break", "--all", "--yes"}, Arguments{"break", "k", "--yes"},
+                                  Arguments{"status"}, run_arguments("k", {}, {"true"})}) {
+        const Result result = kunci_on(two, each);
+        EXPECT_EQ(result.exit_code, 64);
+        EXPECT_PRED2(contains, result.err, "name all servers, also those that are down");
+    }
+}
+
 TEST_F(BreakMany, refuses_what_an_unset_variable_leaves) {
     for (const Arguments& each :
          {Arguments{}, Arguments{"--prefix="}, Arguments{"--prefix", ""}, Arguments{"--prefix"},

@@ -1,6 +1,7 @@
 // `kunci break` for several keys, a prefix or a label: shows the locks, asks once, and breaks them in one notice period.
 
 #include <kunci/admin.hpp>
+#include <kunci/engine/admin/own_keys.hpp>
 #include <kunci/engine/admin/readings.hpp>
 
 #include "../answers.hpp"
@@ -74,13 +75,28 @@ struct Entry {
                                                      why_failed);
 }
 
-/// Says why a selection that has found nothing may not mean what the user thinks.
-void explain_empty_selection(const LockSelection& selection, const std::string& key_prefix) {
+/// A long notice replaces the label of a lock. So a break by label that is repeated no longer finds its locks.
+void name_locks_being_broken(const ServerSet& servers, BreakOptions options) {
+    options.selection.label = detail::admin::long_notice_label;
+    options.selection.label_prefix.reset();
+    std::vector<std::string> keys;
+    for (const LockStatus& each : select_locks(servers, options).locks) keys.push_back(each.key);
+    if (keys.empty()) return;
+    say("the notice of an earlier break is still running for " + counted(keys.size(), "lock") + ": " +
+        first_few(keys) + "; --label '" + *options.selection.label + "' selects all such locks");
+}
+
+/// Says that a selection has found nothing, and why it may not mean what the user thinks.
+void explain_empty_selection(const ServerSet& servers, const BreakOptions& options) {
+    const LockSelection& selection = options.selection;
+    const std::string& key_prefix = servers.key_prefix();
+    say("no lock matches under the key prefix \"" + key_prefix + '"');
     const std::string prefix = selection.prefix.value_or("");
     if (prefix.find_first_of("*?") != std::string::npos) say("--prefix is text, not a pattern");
     if (!key_prefix.empty() && prefix.starts_with(key_prefix))
         say("--prefix follows the key prefix, so leave out " + key_prefix);
     if (selection.label) say("--label must be the whole label; --label-prefix takes its beginning");
+    if (is_by_label(options)) name_locks_being_broken(servers, options);
 }
 
 [[nodiscard]] const Fate& fate_of_spared(const LockStatus& lock, const BreakOptions& options) {
@@ -201,7 +217,7 @@ int break_many(const BreakOptions& options) {
                                                << describe_exceptions(entries, options) << std::flush;
     }
     const std::string locks_at = counted(count, "lock") + " at " + servers.addresses_in_words();
-    if (count == 0) explain_empty_selection(options.selection, servers.key_prefix());
+    if (count == 0) explain_empty_selection(servers, options);
     if (count > 0) warn_of_live_holders(options);
     const bool wants_break = count > 0 && !options.dry_run;
     const bool is_declined = wants_break && !is_confirmed("Break " + locks_at + '?', options);

@@ -12,8 +12,10 @@
 
 #include <unistd.h>
 
+#include <cctype>
 #include <chrono>
 #include <iostream>
+#include <sstream>
 #include <stdexcept>
 #include <string>
 
@@ -24,6 +26,16 @@ namespace kunci::command {
     return !options.json || !(options.yes || options.dry_run);
 }
 
+/// True for "y" and "yes", in any case and with any blanks around them.
+[[nodiscard]] inline bool is_yes(const std::string& answer) {
+    std::istringstream words{answer};
+    std::string word;
+    std::string further_word;
+    words >> word >> further_word;
+    for (char& each : word) each = static_cast<char>(std::tolower(static_cast<unsigned char>(each)));
+    return (word == "y" || word == "yes") && further_word.empty();
+}
+
 /// Throws `std::invalid_argument` if it must ask, and stdin is no terminal.
 [[nodiscard]] inline bool is_confirmed(const std::string& question, const BreakOptions& options) {
     if (options.yes) return true;
@@ -32,7 +44,7 @@ namespace kunci::command {
     say(question + " [y/N]");
     std::string answer;
     std::getline(std::cin, answer);
-    return answer == "y" || answer == "Y";
+    return is_yes(answer);
 }
 
 /// Returns the result of `run`, which gets the library's options for the break. A terminal shows how far it has come.
