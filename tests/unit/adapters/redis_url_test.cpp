@@ -116,6 +116,7 @@ TEST(RedisUrl, refuses_what_has_no_scheme) {
     EXPECT_REFUSED("localhost", "no scheme");
     EXPECT_REFUSED("://h", "no scheme");
     EXPECT_REFUSED("redis:h", "no scheme");
+    EXPECT_REFUSED("/run/redis.sock", "unix:///path");
 }
 
 TEST(RedisUrl, takes_tcp_and_a_bare_address) {
@@ -195,6 +196,7 @@ TEST(RedisUrl, refuses_a_missing_host) {
     EXPECT_REFUSED("redis://:6379", "no host");
     EXPECT_REFUSED("redis://u:p@", "no host");
     EXPECT_REFUSED("redis://[]", "no host");
+    EXPECT_REFUSED("redis+cluster://:7000", "no host; expected redis+cluster://");
 }
 
 TEST(RedisUrl, refuses_a_bad_port) {
@@ -236,6 +238,7 @@ TEST(RedisUrl, refuses_an_unbalanced_bracket) {
 
 TEST(RedisUrl, refuses_an_ipv6_address_without_brackets_and_brackets_without_one) {
     EXPECT_REFUSED("redis://fe80::1", "must be in brackets");
+    EXPECT_REFUSED("redis://::1", "must be in brackets");
     EXPECT_REFUSED("redis://[127.0.0.1]", "no IPv6 address");
     EXPECT_REFUSED("redis://[cafe]", "no IPv6 address");
 }
@@ -315,6 +318,7 @@ TEST(RedisUrl, gives_every_part_of_a_cluster_url) {
 TEST(RedisUrl, refuses_a_bad_cluster_url_and_says_why) {
     EXPECT_REFUSED("redis+cluster://", "expected redis+cluster://");
     EXPECT_REFUSED("redis+cluster://n1,,n2", "an empty place");
+    EXPECT_REFUSED("redis+cluster://n1:1;n2:2", "separate hosts by commas");
     EXPECT_REFUSED("redis+cluster://n1,n1:6379", "a host twice");
     EXPECT_REFUSED("redis+cluster://n1?addr=n2", "list the hosts with commas");
     EXPECT_REFUSED("redis-cluster://n1", "redis+cluster://");

@@ -77,16 +77,18 @@ TEST(UrlForms, that_are_unambiguous_mean_the_same_as_a_url) {
 TEST(UrlForms, that_are_ambiguous_get_the_url_to_write) {
     for (const auto& [string, url] : Rows{
              {"h:6380,password=p", "rediss://:PASSWORD@h:6380"},
-             {"a:1,b:2,password=p,ssl=true", "rediss+cluster://:PASSWORD@a:1,b:2"},
              {"10.0.0.1,ssl=true,sslHost=h,defaultDatabase=2", "rediss://10.0.0.1:6380/2"},
-             {"rediss://u:p@a,b", "rediss+cluster://u:PASSWORD@a,b"},
+             {"redis+sentinel://h:26379/2?master_name=m", "redis+sentinel://h:26379/m/2"},
              {"redis://h?ssl_ca_certs=ca.pem", "rediss://h"},
              {"redis://h?socket_timeout=5&ssl=true&password=p&db=2", "rediss://:PASSWORD@h/2"},
              {"redis://word@h?timeout=5", "redis://USER@h"},
+             {"redis://word@h?password=p&timeout=5", "redis://USER:PASSWORD@h"},
+             {"redis-cli -u redis://p@h --user u -t 5", "redis://u:PASSWORD@h"},
              {"redis-cli --tls --cacert ca.pem -h h -n 2", "rediss://h/2"},
              {"sentinel://:p@a:1/2;sentinel://:p@b:1/2", "redis+sentinel://:PASSWORD@a:1,b:1/MASTER-NAME/2"},
              {"sentinel://a, sentinel://b", "redis+sentinel://a,b/MASTER-NAME"},
              {"https://h.example/get/k?_token=p", "rediss://:PASSWORD@h.example"},
+             {"https://h.example:443", "rediss://:PASSWORD@h.example"},
          }) {
         EXPECT_EQ(advised_url(refusal_of_string(string)), url) << string;
         EXPECT_EQ(advised_url(refusal_of_file(string)), url) << string;
@@ -97,6 +99,11 @@ TEST(UrlForms, get_no_url_that_might_lead_elsewhere) {
     for (const auto& [string, cause] : Rows{
              {"redis://h/1?dbindex=2", "two different dbs"},
              {"sentinel://a/1;sentinel://b/2", "two different dbs"},
+             {"redis+sentinel://h/m/2?master_name=n", "two different masters"},
+             {"a:1,b:2,password=p,ssl=true", "a list of hosts"},
+             {"rediss://u:p@a,b", "a list of hosts"},
+             {"redis://:p@mymaster,h:26379/2", "a list of hosts"},
+             {"redis-cli -u redis://h:1 -p 2", "and also -p"},
              {"redis://h?enableTLS=1", "unless it selects the server, the db or TLS"},
              {"redis://h?timeout=5;db=2", "remove it"},
              {"h,password=p;ssl=true", "';'"},
@@ -127,6 +134,9 @@ TEST(UrlForms, that_are_rare_get_their_cause_and_a_pattern_with_db_and_tls) {
              {"redis://a?host[b]", "Symfony"},
              {"redis://p@/run/r.sock/2", "Symfony"},
              {"redis://h:6380,password=a/b=,ssl=True", "Azure"},
+             {"redis://h:1,proxy=Twemproxy", "Azure"},
+             {"h:1,proxy=Twemproxy,ssl=true", "an option behind its host that kunci does not know"},
+             {"redis-cli -h h -n", "lacks a value"},
              {"REDISCLI_AUTH=p redis-cli -h h --tls", "before redis-cli"},
              {"redis-cli -c -h h --tls", "more than -u"},
              {"redis-cli -s /r.sock -n 2", "more than -u"},
@@ -140,6 +150,61 @@ TEST(UrlForms, that_are_rare_get_their_cause_and_a_pattern_with_db_and_tls) {
             EXPECT_TRUE(mentions(message, "rediss://USER:PASSWORD@HOST:PORT/DB")) << string;
         }
     }
+}
+
+TEST(UrlForms, that_may_mean_sentinel_are_refused_with_its_form) {
+    for (const char* string : {
+             "redis://:p@mymaster,h:26379/2",
+             "rediss://a:1,b:2/name/2",
+             "redis://a,b?unknown=1",
+             "redis://a:1;b:2",
+             "redis://a:1, b:2",
+             "redis://h:5000/name",
+             "redis://h:26379/2#name",
+             "redis://h:26379?socket_timeout=1",
+             "redis://h?sentinel_password=p",
+             "redis://name/2?sentinels=a:1,b:2",
+             "redis://h?addr=b:1",
+             "redis://:a@h/2?master_name=m&password=b",
+             "redis://h:1,serviceName=m",
+             "redis+sentinel://:1/m",
+             "redis+sentinel://h/2/m",
+             "redis-sentinel://p@a,b/m",
+             "redis_sentinel://a/m?timeout=1",
+             "sentinel://a/m/2",
+             "redis:?host[a]&host[b]&redis_sentinel=m",
+             "a:1,b:2,password=p",
+             "a:1,b:2,proxy=None",
+             "h:1?master_name=m",
+             "{ sentinels: [{ host: 'a', port: 1 }], name: 'm' }",
+         }) {
+        for (const std::string& message : {refusal_of_string(string), refusal_of_file(string)})
+            EXPECT_TRUE(mentions(message, "redis+sentinel://")) << string;
+    }
+}
+
+TEST(UrlForms, without_a_sign_of_sentinel_get_no_advice_on_it) {
+    for (const char* string : {"redis://redis-master?timeout=1", "redis://:sentinel@h:0",
+                               "redis+cluster://a,b:0", "h:6380,password=p", "https://h.example/get"}) {
+        const std::string message = refusal_of_string(string);
+        EXPECT_NE(message, "") << string;
+        EXPECT_FALSE(mentions(message, "+sentinel")) << string;
+    }
+}
+
+TEST(UrlForms, with_an_empty_db_are_refused) {
+    for (const char* string : {"h:1,defaultDatabase=", "h:1,defaultDatabase= ,ssl=true",
+                               "redis://h?database=", "redis://h?db=&password=p", "tls://h?dbindex=",
+                               "redis-cli -h h -n ''", "redis+socket:///r.sock?virtual_host="}) {
+        for (const std::string& message : {refusal_of_string(string), refusal_of_file(string)})
+            EXPECT_TRUE(mentions(message, "has a bad db in ")) << string;
+    }
+}
+
+TEST(UrlForms, may_end_their_path_with_a_slash_and_no_db) {
+    for (const char* string :
+         {"redis://h/?password=p", "tls://h/", "redis-sentinel://h/#m", "redis-cli -u redis://h/"})
+        EXPECT_EQ(parse_redis_url(string).database, 0) << string;
 }
 
 TEST(UrlForms, can_list_the_servers_of_a_redlock) {

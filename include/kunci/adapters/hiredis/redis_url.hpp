@@ -72,7 +72,7 @@ class RedisUrlParser {
     explicit RedisUrlParser(std::string_view url) : rest_{unquoted(url)} {}
 
     [[gnu::cold]] RedisUrl parse() {
-        if (rest_.empty()) refuse_url("is empty; expected redis://host[:port][/db]");
+        if (rest_.empty()) refuse_with_form("is empty");
         // A second URL would be taken for a password or a path.
         if (rest_.find("://") != rest_.rfind("://"))
             refuse_url("has '://' twice; give one URL here, not a list");
@@ -89,19 +89,18 @@ class RedisUrlParser {
         } else if (is_tcp && scheme == server + "+cluster") {
             parse_cluster();
         } else {
-            refuse_url("has the unknown scheme '" + scheme +
-                       "'; expected redis://, rediss://, redis+sentinel://, redis+cluster:// or unix://");
+            refuse_url("has the unknown scheme '" + scheme + "'; " + expected_schemes);
         }
         return url_;
     }
 
   private:
-    static constexpr std::string_view sentinel_form =
-        "redis+sentinel://[user[:password]@]host[:port][,host...]/master-name[/db]";
-    static constexpr std::string_view cluster_form =
-        "redis+cluster://[user[:password]@]host[:port][,host...][/db]";
     static constexpr std::uint16_t sentinel_port = 26379;
     static constexpr std::size_t most_hosts = 16;  // each sentinel gets a thread
+
+    [[noreturn, gnu::cold]] void refuse_with_form(const char* cause) const {
+        refuse_url(std::string{cause} + "; expected " + std::string{form_});
+    }
 
     /// True for `host:port`, with an optional `/db`. A single word is not enough, since it may be a password.
     [[nodiscard]] bool is_bare_address() const {
@@ -116,13 +115,15 @@ class RedisUrlParser {
         if (rest_.starts_with('"') || rest_.starts_with('\''))
             refuse_url("begins with a quote that does not enclose it");
         const std::size_t end = rest_.find("://");
+        if (end == std::string_view::npos && (rest_.starts_with('/') || rest_.starts_with("unix:")))
+            refuse_url("does not begin with unix://; expected unix:///path for a socket");
         if (end != std::string_view::npos && rest_.find('=') < end)
             refuse_url("begins with NAME=; give only the value");
         std::string scheme{rest_.substr(0, end)};
         bool valid = end != std::string_view::npos && !scheme.empty();
         for (char& c : scheme) {
             const auto byte = static_cast<unsigned char>(c);
-            valid = valid && (std::isalnum(byte) != 0 || c == '+' || c == '-' || c == '.');
+            valid = valid && (std::isalnum(byte) != 0 || c == '+' || c == '-' || c == '.' || c == '_');
             c = static_cast<char>(std::tolower(byte));
         }
         if (!valid) refuse_url("has no scheme; expected redis://host[:port][/db], or host:port");
@@ -134,35 +135,27 @@ class RedisUrlParser {
         std::string_view authority = take_until("/?#");
         reject_stray_at_sign();
         authority = take_credentials(authority);
-        if (authority.find(',') != std::string_view::npos) {
-            refuse_url(
-                "has a comma in its host; write redis+cluster://, redis+sentinel://, or one URL for each "
-                "server of a Redlock");
-        }
+        if (has_text(authority, ",")) refuse_list_of_hosts();
         parse_host_and_port(authority);
         parse_end();
     }
 
     [[gnu::cold]] void parse_sentinel() {
+        form_ = sentinel_form;
         parse_hosts(sentinel_port);
         if (rest_.starts_with('/')) rest_.remove_prefix(1);
         url_.master_name = percent_decoded(take_until("/?#"), "master name");
-        if (url_.master_name.empty())
-            refuse_url("has no master name; expected " + std::string{sentinel_form});
+        if (url_.master_name.empty()) refuse_with_form("has no master name");
         if (algo::any_of(url_.master_name, is_blank))
             refuse_url("has a space or a control character in its master name");
         parse_end();
     }
 
     [[gnu::cold]] void parse_cluster() {
+        form_ = cluster_form;
         url_.cluster = true;
         parse_hosts(url_.port);
         parse_end();
-    }
-
-    /// The form of a URL that has a list of hosts.
-    [[nodiscard]] std::string form_with_hosts() const {
-        return std::string{url_.cluster ? cluster_form : sentinel_form};
     }
 
     [[gnu::cold]] void parse_hosts(std::uint16_t default_port) {
@@ -172,8 +165,7 @@ class RedisUrlParser {
         for (std::size_t at = 0; at <= list.size();) {
             const std::string_view one = list.substr(at, list.find(',', at) - at);
             at += one.size() + 1;
-            if (one.empty())
-                refuse_url("has an empty place in its list of hosts; expected " + form_with_hosts());
+            if (one.empty()) refuse_with_form("has an empty place in its list of hosts");
             url_.port = default_port;
             parse_host_and_port(one);
             HostAndPort host{url_.host, url_.port};
@@ -211,15 +203,17 @@ class RedisUrlParser {
 
     [[gnu::cold]] void parse_query() {
         if (rest_.find('#') != std::string_view::npos)
-            refuse_url("has a fragment ('#'), which means nothing here");
+            refuse_url("has a fragment ('#'), which means nothing here; in a password or a path, write %23");
         if (algo::any_of(rest_, is_blank)) refuse_url("has a space or a line end in its query");
         for (UrlParameter each = take_parameter(); !each.name.empty(); each = take_parameter()) {
             if (each.name == "db" || each.name == "database") {
-                parse_database(each.value, "in '?db='");
+                parse_database(each.value, "in '?" + std::string{each.name} + "='");
             } else if (const std::string_view advice = advice_on_parameter(each, url_.tls); !advice.empty()) {
                 refuse_url("has the query parameter '" + escaped(each.name) + "'; " + std::string{advice});
             } else if (each.value.find_first_of("?;=,") != std::string_view::npos) {
-                refuse_url("has more behind the value of a query parameter; separate parameters by '&'");
+                refuse_url(
+                    "has more behind the value of a query parameter; separate parameters by '&', and write a "
+                    "value with percent escapes");
             }
         }
     }
@@ -234,7 +228,7 @@ class RedisUrlParser {
         if (rest_.find('@') == std::string_view::npos) return;
         refuse_url(
             "has an '@' behind the host: in a user or password, '/', '?' and '#' must be written as %2F, "
-            "%3F and %23");
+            "%3F and %23, and in a query '@' as %40");
     }
 
     /// Sets the user and the password, and returns the text after the '@'.
@@ -258,6 +252,10 @@ class RedisUrlParser {
         }
         const std::size_t end = bracketed ? closing + 1 : authority.find(':');
         const std::string_view port = authority.substr((std::min)(end, authority.size()));
+        if (has_text(port, ";"))
+            refuse_url("has a ';' behind its port; separate hosts by commas, and begin a query with '?'");
+        if (port.find(':', 1) != std::string_view::npos)
+            refuse_url("has several colons in its host and port; an IPv6 address must be in brackets");
         if (bracketed) {
             parse_ipv6(authority.substr(1, closing - 1));
         } else {
@@ -268,7 +266,7 @@ class RedisUrlParser {
 
     [[gnu::cold]] void parse_ipv6(std::string_view text) {
         url_.host = percent_decoded(text, "host");
-        if (url_.host.empty()) missing_host();
+        if (url_.host.empty()) refuse_with_form("has no host");
         in6_addr ignored{};
         const std::string without_zone = url_.host.substr(0, url_.host.find('%'));
         if (::inet_pton(AF_INET6, without_zone.c_str(), &ignored) != 1 || algo::any_of(url_.host, is_blank)) {
@@ -277,7 +275,7 @@ class RedisUrlParser {
     }
 
     [[gnu::cold]] void parse_host_name(std::string_view name) {
-        if (name.empty()) missing_host();
+        if (name.empty()) refuse_with_form("has no host");
         for (const char c : name) {
             if (c == '%' || c == '[' || c == '"' || c == '\'')
                 refuse_url("has a character in its host that no host name contains");
@@ -285,25 +283,17 @@ class RedisUrlParser {
         url_.host = name;
     }
 
-    [[noreturn]] static void missing_host() { refuse_url("has no host; expected redis://host[:port][/db]"); }
-
     [[gnu::cold]] void parse_port(std::string_view with_colon) {
-        const std::string_view digits = with_colon.substr(1);
-        const bool colon = with_colon.front() == ':';
-        if (colon && digits.find(':') != std::string_view::npos) {
-            refuse_url("has several colons behind its host; an IPv6 address must be in brackets");
-        }
-        const auto port = colon ? whole_number<std::uint16_t>(digits) : std::nullopt;
+        const auto port =
+            with_colon.starts_with(':') ? whole_number<std::uint16_t>(with_colon.substr(1)) : std::nullopt;
         if (!port || *port == 0) refuse_url("has a bad port; expected a number from 1 to 65535");
         url_.port = *port;
     }
 
     [[gnu::cold]] void parse_database(std::string_view digits, const std::string& place) {
-        const std::optional<int> database =
-            digits.starts_with('-') ? std::nullopt : whole_number<int>(digits);
-        if (!database) refuse_url("has a bad db " + place + "; expected a number, 0 or greater");
-        if (has_database_ && url_.database != *database) refuse_url("names two different dbs");
-        url_.database = *database;
+        const int database = database_number(digits, place);
+        if (has_database_ && url_.database != database) refuse_url("names two different dbs");
+        url_.database = database;
         has_database_ = true;
     }
 
@@ -320,12 +310,12 @@ class RedisUrlParser {
     }
 
     std::string_view rest_;
+    std::string_view form_ = server_form;  // that of the scheme, for messages
     RedisUrl url_;
     bool has_database_ = false;
 };
 
-/// Parses a URL or another client's connection string. `text` is a result of `without_variable_name`.
-[[nodiscard, gnu::cold]] inline RedisUrl parse_connection_string(std::string_view text) {
+[[nodiscard, gnu::cold]] inline RedisUrl parse_url_or_foreign_form(std::string_view text) {
     // The parser comes first, so that no other client's form can change the meaning of a URL.
     try {
         return RedisUrlParser{text}.parse();
@@ -335,7 +325,18 @@ class RedisUrlParser {
         // A part that the parser refuses may be a piece of the password, so no advice may show it.
         RedisUrl url = RedisUrlParser{builder.url()}.parse();
         if (builder.doubts.empty()) return url;
-        refuse_url(builder.doubts + "; the URL to write is " + builder.url_without_password());
+        const bool may_miss_sentinel = !url.is_sentinel() && may_mean_sentinel(unquoted(text));
+        refuse_url(builder.doubts + (may_miss_sentinel ? "; " + advice_on_sentinel() + "; otherwise" : ";") +
+                   " the URL to write is " + builder.url_without_password());
+    }
+}
+
+/// Parses a URL or another client's connection string. `text` is a result of `without_variable_name`.
+[[nodiscard, gnu::cold]] inline RedisUrl parse_connection_string(std::string_view text) {
+    try {
+        return parse_url_or_foreign_form(text);
+    } catch (const std::invalid_argument& refusal) {
+        rethrow_with_sentinel_form(refusal, unquoted(text));
     }
 }
 
@@ -362,7 +363,7 @@ class RedisUrlParser {
 /// The connection strings of other clients are accepted if they are unambiguous: Azure's
 /// `host:6380,password=...,ssl=True`, a `redis-cli` command line, a URL with the password, TLS or the db in its query,
 /// schemes such as `tls://` and `redis-sentinel://`, and a single line `NAME="URL"`. For any other string, the message
-/// has the URL to write, or its pattern.
+/// has the URL to write, or its pattern. A parameter for the db must not be empty.
 ///
 /// The hosts of a Sentinel URL are the sentinels: at most 16, with the default port 26379. User and password
 /// are for the master. See `HiredisOptions::sentinel_password`.

@@ -36,8 +36,15 @@ struct UrlBuilder {
     [[gnu::cold]] void set_tls(std::string_view value) {
         const bool is_on = is_among(value, " true 1 yes on required tls rediss ");
         if ((!is_on && !is_among(value, " false 0 no off tcp redis ")) || tls.value_or(is_on) != is_on)
-            refuse_url("does not say clearly whether to use TLS; say it once, by rediss:// or by ssl=true");
+            refuse_url(
+                "does not say clearly whether to use TLS; say it once, by rediss:// or by ssl=true, or for "
+                "no TLS remove all parameters about it");
         tls = is_on;
+    }
+
+    /// `place`: see `database_number`.
+    [[gnu::cold]] void set_db(std::string_view digits, const std::string& place) {
+        set(db, std::to_string(database_number(digits, place)), "dbs");
     }
 
     /// Does what the table of parameters says.
@@ -55,7 +62,7 @@ struct UrlBuilder {
         if (row.part == UrlPart::port) set(port, value, "ports");
         if (row.part == UrlPart::user) set(user, value, "users");
         if (row.part == UrlPart::password) set(password, value, "passwords");
-        if (row.part == UrlPart::db) set(db, value, "dbs");
+        if (row.part == UrlPart::db) set_db(value, "in the parameter '" + escaped(name) + "'");
         if (row.part == UrlPart::master) set(master, value, "masters");
         if (row.part == UrlPart::tls) set_tls(value);
         if (row.part == UrlPart::timeout || row.part == UrlPart::option) doubt(cause());
@@ -78,14 +85,10 @@ struct UrlBuilder {
             doubt("has no master name");
             master = "MASTER-NAME";
         }
-        if (topology.empty() && has_text(hosts, ",")) {
-            doubt(
-                "has several hosts; unless they are a cluster, give only the master, or one URL for each "
-                "server of a Redlock");
-            topology = "+cluster";
-        }
+        if (!port.empty() && ends_with_port(hosts))
+            refuse_url("has a port behind its host, and also -p; give only one");
         if (!socket.empty() && (tls == true || !topology.empty() || !hosts.empty()))
-            refuse_url("has a socket, which goes with no host, TLS or sentinel");
+            refuse_url("has a socket, which goes with no host, TLS or sentinel; expected unix:///path?db=DB");
         if (percent_encoded(hosts, ":[]%,") != hosts)
             refuse_url("has a character in its host that no host name contains");
     }
@@ -94,8 +97,8 @@ struct UrlBuilder {
     [[nodiscard]] std::string url() const { return url_with(user, password); }
 
     [[nodiscard]] std::string url_without_password() const {
-        if (!password.empty()) return url_with(user, "PASSWORD");
-        return url_with(user_may_be_password ? "USER" : std::string_view{user}, "");
+        return url_with(user_may_be_password ? "USER" : std::string_view{user},
+                        password.empty() ? "" : "PASSWORD");
     }
 
   private:

@@ -4,11 +4,15 @@
 #include <kunci/adapters/hiredis/url_parameters.hpp>
 #include <kunci/adapters/hiredis/url_text.hpp>
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/saved_text.hpp>
+#include <kunci/detail/whole_number.hpp>
 
 #include <array>
+#include <cctype>
 #include <cstddef>
 #include <optional>
+#include <stdexcept>
 #include <string>
 #include <string_view>
 
@@ -18,12 +22,14 @@
 
 namespace kunci::detail {
 
-/// The advice names no server, so it cannot lead to another db or drop TLS.
+/// For a text that is not read, and so may mean any topology. The advice names no server, so it cannot lead to another
+/// db or drop TLS.
 [[noreturn]] inline void refuse_with_pattern(const char* cause) {
     refuse_url(
         std::string{cause} +
         "; write rediss://USER:PASSWORD@HOST:PORT/DB with the same settings, and redis:// only if they have "
-        "no TLS (or rediss+sentinel://HOST,HOST/MASTER-NAME/DB, rediss+cluster://HOST, unix:///PATH?db=DB)");
+        "no TLS (or rediss+cluster://USER:PASSWORD@HOST,HOST, unix:///PATH?db=DB); " +
+        advice_on_sentinel());
 }
 
 /// The pieces of `scheme://[login@]hosts[/path][?query][#fragment]`, with their percent escapes.
@@ -43,6 +49,35 @@ struct UrlPieces {
         path.remove_prefix(hosts.size());
     }
 };
+
+/// True if `text` has a sign of Sentinel, in the form of any client. It only decides what a refusal advises.
+[[nodiscard, gnu::cold]] inline bool may_mean_sentinel(std::string_view text) {
+    const UrlPieces url{text};
+    const std::size_t scheme_end = text.find("://");
+    // A message must not tell what a URL's password contains.
+    const std::size_t login_end = text.rfind('@');
+    std::string outside_login{text};
+    if (scheme_end < login_end && login_end != std::string_view::npos)
+        outside_login.erase(scheme_end, login_end - scheme_end);
+    const std::string plain = normalized(outside_login);
+    for (const char* sign : {"sentinel", "26379", "mymaster",
+                             "master=", "mastername=", "masterset=", "service=", "servicename=", "addr="}) {
+        if (has_text(plain, sign)) return true;
+    }
+    const bool is_of_one_server = text.rfind("://") == url.scheme.size() && !url.hosts.empty() &&
+                                  is_among(url.scheme, " redis rediss valkey valkeys tcp tls ssl ");
+    const bool has_name_as_db =
+        url.path.size() > 1 && std::isalpha(static_cast<unsigned char>(url.path[1])) != 0;
+    return is_of_one_server && (has_any_of(url.hosts, ",;") || has_name_as_db);
+}
+
+/// Throws `refusal`, which is about `text`. If that may mean Sentinel, the message shows how to write it.
+[[noreturn, gnu::cold]] inline void rethrow_with_sentinel_form(const std::invalid_argument& refusal,
+                                                               std::string_view text) {
+    const std::string message = refusal.what();
+    const bool lacks_form = may_mean_sentinel(text) && !has_text(message, "+sentinel://");
+    throw std::invalid_argument(lacks_form ? message + "; " + advice_on_sentinel() : message);
+}
 
 /// True if the pieces of a URL can be told apart.
 [[nodiscard, gnu::cold]] inline bool is_clear_url(std::string_view text) {
@@ -76,6 +111,22 @@ struct UrlPieces {
     return has_socket || has_text(url.query, "host[");
 }
 
+/// Reads the db and the master's name from the path and the fragment. REQUIRES: the query has been read.
+[[gnu::cold]] inline void read_path(const UrlPieces& url, bool begins_with_master, UrlBuilder& builder) {
+    KUNCI_ASSERT(url.query.empty());
+    std::string_view db = url.path;
+    take_field(db, "/");
+    const std::string master =
+        percent_decoded(begins_with_master ? take_field(db, "/") : url.fragment, "master name");
+    const bool query_has_other_master = !builder.master.empty() && builder.master != master;
+    if (begins_with_master && query_has_other_master && db.empty() && whole_number<int>(master)) {
+        builder.doubt("has a number in the place of the master's name, and that name in its query");
+        return builder.set_db(master, "after the '/'");
+    }
+    builder.set_parameter("master_name", master);
+    if (!db.empty()) builder.set_db(db, "after the '/'");
+}
+
 [[gnu::cold]] inline void read_url(std::string_view text, UrlBuilder& builder) {
     if (!is_clear_url(text))
         refuse_url(
@@ -86,23 +137,12 @@ struct UrlPieces {
     const std::string_view server = take_field(suffix, "+-");
     if (!is_among(server, " redis rediss valkey valkeys tcp tls ssl unix sentinel ") ||
         !(suffix.empty() || is_among(suffix, " tls ssl sentinel cluster socket unix ")))
-        refuse_url("has an unknown scheme; expected rediss:// for TLS, or else redis://");
+        refuse_url(std::string{"has an unknown scheme; "} + expected_schemes);
     if (is_among(server, " rediss valkeys tls ssl ") || is_among(suffix, " tls ssl "))
         builder.set_tls("true");
     if (is_among(suffix, " cluster ")) builder.topology = "+cluster";
     if (is_among(server, " sentinel ") || is_among(suffix, " sentinel ")) builder.topology = "+sentinel";
     builder.hosts.append(builder.hosts.empty() ? "" : ",").append(url.hosts);
-    if (is_among(server, " unix ") || is_among(suffix, " socket unix ")) {
-        if (url.path.empty()) refuse_url("has no path of a socket; expected unix:///path?db=DB");
-        builder.socket = percent_decoded(url.path, "path");
-    } else {
-        take_field(url.path, "/");
-        // Lettuce and Celery have only the db in the path.
-        const bool path_has_master = is_among(suffix, " sentinel ") && has_text(url.scheme, "+");
-        const std::string_view master = path_has_master ? take_field(url.path, "/") : url.fragment;
-        builder.set_parameter("master_name", percent_decoded(master, "master name"));
-        builder.set_parameter("db", url.path);
-    }
     while (!url.query.empty()) {
         std::string_view value = take_field(url.query, "&");
         if (!has_text(value, "=")) refuse_url("has a query that is not of the form ?name=value");
@@ -110,17 +150,26 @@ struct UrlPieces {
         // A '+' stays, though HTML forms mean a space by it: Azure's keys have it unescaped.
         builder.set_parameter(name, percent_decoded(value, "query"));
     }
+    if (is_among(server, " unix ") || is_among(suffix, " socket unix ")) {
+        if (url.path.empty()) refuse_url("has no path of a socket; expected unix:///path?db=DB");
+        builder.socket = percent_decoded(url.path, "path");
+    } else {
+        // Lettuce and Celery have only the db in the path.
+        read_path(url, is_among(suffix, " sentinel ") && has_text(url.scheme, "+"), builder);
+    }
     // In scheme://word@host, Lettuce and redis-cli read a password, and kunci reads a user.
     const bool is_one_word = !url.login.empty() && !has_text(url.login, ":");
-    if (!is_one_word || !(builder.is_of_cli || has_text(url.scheme, "-")))
+    if (!is_one_word || !(builder.is_of_cli || has_text(url.scheme, "-"))) {
         builder.set_parameter("user", percent_decoded(take_field(url.login, ":"), "user"));
+        builder.user_may_be_password |= is_one_word;
+    }
     builder.set_parameter("password", percent_decoded(url.login, "password"));
-    builder.user_may_be_password |= is_one_word;
 }
 
 [[gnu::cold]] inline void read_rest_url(std::string_view text, UrlBuilder& builder) {
     builder.doubt("is that of a REST API, and kunci needs the Redis endpoint and its password");
-    builder.hosts = UrlPieces{text}.hosts;
+    const std::string_view host = UrlPieces{text}.hosts;
+    builder.hosts = ends_with_port(host) ? host.substr(0, host.rfind(':')) : host;  // that port is for HTTPS
     builder.password = "PASSWORD";
     builder.tls = true;
 }
@@ -134,14 +183,19 @@ struct UrlPieces {
     }
 }
 
-/// True for the form of Azure and StackExchange.Redis: `host:6380,password=...,ssl=True`.
-[[nodiscard, gnu::cold]] inline bool is_dotnet_string(std::string_view text) {
+/// Returns the name of the first option in the form of Azure and StackExchange.Redis:
+/// `host:6380,password=...,ssl=True`. It is empty for any other form.
+[[nodiscard, gnu::cold]] inline std::string_view first_dotnet_option(std::string_view text) {
     const std::string_view start = text.substr(0, text.find('='));
     const std::size_t comma = start.rfind(',');
-    // A known name tells the string from a password that has a comma.
-    return start != text && comma != std::string_view::npos && !has_text(text, "://") &&
-           !has_any_of(start, "@/?") &&
-           foreign_parameter(trimmed(start.substr(comma + 1))).part != UrlPart::unknown;
+    if (start == text || comma == std::string_view::npos || has_text(text, "://") || has_any_of(start, "@/?"))
+        return {};
+    return trimmed(start.substr(comma + 1));
+}
+
+/// True for that form. A known name tells it from a password that has a comma.
+[[nodiscard, gnu::cold]] inline bool is_dotnet_string(std::string_view text) {
+    return foreign_parameter(first_dotnet_option(text)).part != UrlPart::unknown;
 }
 
 /// True if what looks like a comment on `line` may be further options of a string in that form with a password.
@@ -180,8 +234,7 @@ struct UrlPieces {
             builder.tls = true;
         }
         builder.hosts.append(builder.hosts.empty() ? "" : ",").append(host);
-        const bool has_port = has_text(host, ":") && !host.ends_with(']');
-        if (!has_port && builder.tls == true && builder.master.empty()) builder.hosts += ":6380";
+        if (!ends_with_port(host) && builder.tls == true && builder.master.empty()) builder.hosts += ":6380";
     }
 }
 
@@ -220,7 +273,9 @@ struct UrlPieces {
             builder.set_parameter(flag, take_shell_word(line));
         } else if (flag != "--no-auth-warning") {
             // The word is not shown, because it may be a piece of a password.
-            refuse_with_pattern("is a redis-cli line with more than -u, or -h, -p, -a, -n, --user and --tls");
+            refuse_with_pattern(
+                "is a redis-cli line that lacks a value, or has more than -u, or -h, -p, -a, -n, --user and "
+                "--tls");
         }
     }
     if (builder.hosts.empty()) builder.hosts = "127.0.0.1";
@@ -284,8 +339,12 @@ inline constexpr std::array url_forms{
     UrlForm{[](std::string_view text) { return text.starts_with("https://") && !has_text(text, "@"); },
             read_rest_url},
     UrlForm{is_dotnet_string, read_dotnet_string},
-    UrlForm{[](std::string_view text) { return is_dotnet_string(UrlPieces{text}.hosts); }, nullptr,
-            "has both a scheme and the options of Azure's form"},
+    UrlForm{[](std::string_view text) { return !first_dotnet_option(text).empty(); }, nullptr,
+            "has an option behind its host that kunci does not know"},
+    UrlForm{[](std::string_view text) {
+                return has_text(text, "://") && !first_dotnet_option(UrlPieces{text}.hosts).empty();
+            },
+            nullptr, "has both a scheme and the options of Azure's form"},
     UrlForm{is_symfony_dsn, nullptr, "has hosts or a socket in Symfony's form"},
     UrlForm{is_foreign_url, read_url},
 };

@@ -72,7 +72,11 @@ inline void reject_pieces(const std::vector<std::string>& words) {
         return is_dotnet_string(line) && (has_port || lines.size() == 1);
     };
     if (algo::all_of(lines, is_dotnet)) return lines;
-    reject_pieces(words);
+    try {
+        reject_pieces(words);
+    } catch (const std::invalid_argument& refusal) {
+        rethrow_with_sentinel_form(refusal, whole);
+    }
     return words;
 }
 

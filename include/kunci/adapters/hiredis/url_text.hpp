@@ -1,8 +1,11 @@
 #pragma once
 
+#include <kunci/detail/whole_number.hpp>
+
 #include <cctype>
 #include <charconv>
 #include <cstddef>
+#include <optional>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -14,6 +17,34 @@ namespace kunci::detail {
 
 [[noreturn, gnu::cold]] inline void refuse_url(const std::string& why) {
     throw std::invalid_argument("kunci: the Redis URL " + why);
+}
+
+inline constexpr std::string_view server_form = "redis://host[:port][/db]";
+inline constexpr std::string_view sentinel_form =
+    "redis+sentinel://[user[:password]@]host[:port][,host...]/master-name[/db]";
+inline constexpr std::string_view cluster_form =
+    "redis+cluster://[user[:password]@]host[:port][,host...][/db]";
+inline constexpr const char* expected_schemes =
+    "expected redis://, redis+sentinel://, redis+cluster://, unix://, or for TLS rediss://, "
+    "rediss+sentinel:// or rediss+cluster://";
+
+[[nodiscard, gnu::cold]] inline std::string advice_on_sentinel() {
+    return "for Sentinel, write " + std::string{sentinel_form} +
+           " with the sentinels' hosts and the master's password, and begin with rediss for TLS";
+}
+
+/// It advises no URL, because nothing tells what the hosts are. Some clients even list the master's name among them.
+[[noreturn, gnu::cold]] inline void refuse_list_of_hosts() {
+    refuse_url("has a list of hosts; " + advice_on_sentinel() + "; for a cluster, likewise " +
+               std::string{cluster_form} +
+               "; otherwise give only the master, or one URL for each server of a Redlock");
+}
+
+/// `place` is for the message: "after the '/'". An empty text is refused, since it is often a variable without a value.
+[[nodiscard, gnu::cold]] inline int database_number(std::string_view digits, const std::string& place) {
+    const std::optional<int> number = digits.starts_with('-') ? std::nullopt : whole_number<int>(digits);
+    if (!number) refuse_url("has a bad db " + place + "; expected a number, 0 or greater");
+    return *number;
 }
 
 [[nodiscard, gnu::noinline]] inline bool has_text(std::string_view text, std::string_view part) {
@@ -31,13 +62,25 @@ namespace kunci::detail {
     return field;
 }
 
-/// True if `word` is among `words`, which are in lower case and each between two spaces. Case and '_' do not count.
-[[nodiscard, gnu::cold]] inline bool is_among(std::string_view word, std::string_view words) {
+/// Returns `text` in lower case and without '_', since clients spell one name as `master_name` or `masterName`.
+[[nodiscard, gnu::cold]] inline std::string normalized(std::string_view text) {
     std::string plain;
-    for (const char c : word) {
+    for (const char c : text) {
         if (c != '_') plain += static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
     }
+    return plain;
+}
+
+/// True if `word` is among `words`, which are `normalized` and each between two spaces.
+[[nodiscard, gnu::cold]] inline bool is_among(std::string_view word, std::string_view words) {
+    const std::string plain = normalized(word);
     return !has_text(plain, " ") && has_text(words, ' ' + plain + ' ');
+}
+
+/// True if `hosts`, or the last of them, is followed by a port.
+[[nodiscard, gnu::cold]] inline bool ends_with_port(std::string_view hosts) {
+    const std::size_t last = hosts.find_last_of(":],");
+    return last != std::string_view::npos && hosts[last] == ':';
 }
 
 /// `part` is for messages: "password".
