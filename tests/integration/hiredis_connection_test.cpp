@@ -1078,15 +1078,31 @@ TEST(Login, gives_a_server_the_age_that_it_has_for_certain) {
 TEST(Login, tells_the_refusals_of_a_server_apart) {
     using kunci::detail::redis::classify_refusal;
     EXPECT_EQ(classify_refusal("AUTH", "WRONGPASS invalid"), Errc::wrong_password);
-    EXPECT_EQ(classify_refusal("AUTH", "ERR invalid password"), Errc::not_permitted);
+    for (const char* error :
+         {"ERR invalid password", "ERR Client sent AUTH, but no password is set",
+          "ERR AUTH <password> called without any password configured for the default user.",
+          "ERR unknown command 'auth'"})
+        EXPECT_EQ(classify_refusal("AUTH", error), Errc::not_permitted) << error;
     EXPECT_EQ(classify_refusal("AUTH", "ERR max number of clients reached"), Errc::too_many_clients);
-    EXPECT_EQ(classify_refusal("AUTH", "ERR max requests limit exceeded. Limit: 9"), Errc::server_refused);
     EXPECT_EQ(classify_refusal("AUTH", "BUSY Redis is busy"), Errc::script_running);
     EXPECT_EQ(classify_refusal("AUTH", "DENIED Redis is running in protected mode"), Errc::not_permitted);
     EXPECT_EQ(classify_refusal("SELECT", "NOPERM this user has no permissions"), Errc::acl_denied);
     EXPECT_EQ(classify_refusal("SELECT", "ERR SELECT is not allowed in cluster mode"),
               Errc::no_such_database);
     EXPECT_EQ(classify_refusal("SELECT", "MASTERDOWN Link with MASTER is down"), Errc::master_down);
+    EXPECT_EQ(classify_refusal("ROLE", "ERR unknown command 'HELLO'"), Errc::misconfigured);
+    EXPECT_EQ(classify_refusal(kunci::detail::redis::trying_wait, "unsupported command 'WAIT'"),
+              Errc::misconfigured);
+}
+
+TEST(Login, takes_an_error_that_is_not_about_its_step_for_an_unknown_one) {
+    namespace redis = kunci::detail::redis;
+    for (const std::string_view step : std::vector<std::string_view>{
+             "AUTH", "SELECT", "ROLE", redis::asking_for_uptime, redis::trying_wait, "PING"}) {
+        for (const char* error : {"ERR max requests limit exceeded. Limit: 9",
+                                  "ERR This database is rate-limited; wait, or ask for more information"})
+            EXPECT_EQ(redis::classify_refusal(step, error), Errc::server_refused) << step << ": " << error;
+    }
 }
 
 TEST(ForeignProtocol, knows_a_server_by_its_first_bytes) {

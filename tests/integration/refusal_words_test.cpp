@@ -2,16 +2,22 @@
 
 #include <kunci/engine/redis/connect/stream.hpp>
 #include <kunci/hiredis.hpp>
+#include <kunci/kunci.hpp>
 
 #include "support/outcomes.hpp"
 #include "support/over_tls.hpp"
 #include "support/redis_server.hpp"
 #include "support/reserved_port.hpp"
+#include "support/resp_framer.hpp"
 #include "support/scripted_server.hpp"
+#include "support/stand_in.hpp"
 #include "support/temporary_directory.hpp"
 
 #include <gtest/gtest.h>
 
+#include <atomic>
+#include <chrono>
+#include <optional>
 #include <string>
 
 namespace kunci::test {
@@ -38,6 +44,23 @@ TEST(RefusalWords, of_redis_5_for_a_user_come_with_the_advice_to_leave_it_out) {
     EXPECT_TRUE(is_not_sent(with_user, Errc::not_permitted)) << text(with_user);
     EXPECT_TRUE(contains(text(with_user), "leave out the user")) << text(with_user);
     EXPECT_FALSE(contains(text(ping_refused_with(error, ":pw@")), "leave out the user"));
+}
+
+TEST(RefusalWords, that_are_unknown_in_a_later_login_do_not_end_a_wait_without_a_limit) {
+    std::atomic<bool> is_limited{false};
+    const StandIn provider{[&](const std::string& request) -> std::optional<Reply> {
+        const bool is_login = RespFramer::name_of(request) == "AUTH";
+        if (!is_limited) return is_login ? std::optional{Reply::status("OK")} : std::nullopt;
+        if (!is_login) throw StandIn::HangUp{};
+        is_limited = false;
+        return Reply::error("ERR this database is rate-limited");
+    }};
+    RedisLock locks{HiredisConnection{"redis://:pw@127.0.0.1:" + std::to_string(provider.port())},
+                    {.operation_timeout = std::chrono::seconds{10}}};
+    ASSERT_TRUE(locks.lock("first").release());
+    is_limited = true;
+    EXPECT_TRUE(locks.lock("second", {.wait_timeout = TimeSpan::max()}).held());
+    EXPECT_FALSE(is_limited);
 }
 
 TEST(ReplyLimit, is_small_for_the_login) {

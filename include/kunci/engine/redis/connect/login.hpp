@@ -35,6 +35,17 @@ inline constexpr std::string_view asking_for_uptime = "INFO for min_uptime";
 /// The same for the step that tests WAIT.
 inline constexpr std::string_view trying_wait = "WAIT for acknowledged_by";
 
+/// Whether the error `text` is about the command of `step` or its arguments, so that it will not pass. Any other, such
+/// as that of a rate limit or a used-up quota, may be the answer to every command for a while.
+[[nodiscard]] inline bool is_about_step(std::string_view step, std::string_view text) {
+    const auto mentions = [text](std::string_view part) { return text.find(part) != std::string_view::npos; };
+    const std::string_view command = step.substr(0, step.find(' '));
+    if (mentions(command) || mentions("unknown command") || mentions("wrong number of arguments"))
+        return true;
+    if (command == "AUTH") return mentions("password");
+    return command == "SELECT" && (mentions("DB") || mentions("index"));
+}
+
 /// Returns the code for a refused login. `text` is the server's error reply to `step`.
 [[nodiscard]] inline Errc classify_refusal(std::string_view step, std::string_view text) {
     const std::string_view word = server_error_word(text);
@@ -44,8 +55,7 @@ inline constexpr std::string_view trying_wait = "WAIT for acknowledged_by";
         return group_of(*away) == Errc::unreachable ? *away : Errc::unreachable;
     if (const auto refused = connection_refusal(text)) return *refused;
     if (text.starts_with("ERR WAIT cannot be used with ")) return Errc::read_only;  // "... replica instances"
-    // Upstash answers the login too with this, while a quota is used up.
-    if (text.find(" limit exceeded") != std::string_view::npos) return Errc::server_refused;
+    if (!is_about_step(step, text)) return Errc::server_refused;
     // The server lacks the command, permanently.
     if (step == asking_for_uptime || step == trying_wait || step == "ROLE") return Errc::misconfigured;
     if (word == "ERR" && step == "AUTH") return Errc::not_permitted;
