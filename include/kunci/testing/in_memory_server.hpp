@@ -39,7 +39,9 @@ class SharedModel {
         const std::lock_guard lock{mutex_};
         const TimePoint now = clock_.now();
         if (now >= deadline) {
-            return Fault::not_sent(Errc::unreachable, "in-memory server: the deadline had passed already");
+            return Fault::not_sent(Errc::unreachable,
+                                   "in-memory server: the deadline had passed already on the server's clock "
+                                   "(if that is a ManualClock, give it to the client too)");
         }
         std::vector<std::string> arguments;
         for (std::size_t i = 0; i < command.size(); ++i) arguments.emplace_back(command[i]);
@@ -73,10 +75,10 @@ class SharedModel {
         return std::string{digits.view()}.append(digits.view().substr(0, 8));
     }
 
-    /// Converts `now` to the server's time of day. A lock's clock has no date, so its epoch is taken to be in
-    /// November 2023.
+    /// Converts `now` to the server's time of day. A lock's clock has no date, so its epoch is chosen such that
+    /// a `ManualClock` starts in December 2023.
     [[nodiscard]] static WallTime wall_time(TimePoint now) {
-        constexpr std::chrono::seconds start{1'700'000'000};
+        constexpr std::chrono::seconds start{1'343'600'000};
         return start + std::chrono::floor<WallTime>(now.time_since_epoch());
     }
 
@@ -124,7 +126,8 @@ class InMemoryServer {
     /// Creates an empty server whose keys expire in real time. That suits the Asio clients and the callback client,
     /// which take no `ManualClock`.
     InMemoryServer() : InMemoryServer{SystemClock::instance()} {}
-    /// Creates an empty server. `clock` must outlive the server and all its connections.
+    /// Creates an empty server. `clock` must outlive the server and all its connections. A blocking client needs the
+    /// same clock, since the server compares the client's deadlines with it.
     explicit InMemoryServer(Clock& clock) : model_{std::make_shared<detail::SharedModel>(clock)} {}
 
     /// Returns a new connection to this server.

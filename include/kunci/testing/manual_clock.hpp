@@ -26,7 +26,7 @@ namespace kunci::testing {
 /// the new time, so a test can skip hours without waiting. All members are thread-safe.
 class ManualClock final : public Clock {
   public:
-    /// Starts the clock at a whole number of milliseconds, well after `TimePoint{}`.
+    /// Starts the clock at a whole number of milliseconds, years ahead of `SteadyClock`.
     ManualClock() = default;
 
     /// Returns the time that the clock has been advanced to.
@@ -165,6 +165,9 @@ class ManualClock final : public Clock {
         const kunci::detail::ThreadId caller = key.empty() ? 0 : kunci::detail::this_thread();
     };
 
+    // The real clock counts from the machine's boot, and never gets this far. So a test that mixes the two clocks has
+    // the same result on every machine.
+    static constexpr Duration start = std::chrono::hours{100'000};
     static constexpr std::chrono::seconds usual_patience{10};
     static constexpr Duration longest_wait =
         std::chrono::hours{24};  // keeps now() + patience from overflowing
@@ -226,8 +229,8 @@ class ManualClock final : public Clock {
     }
 
     const std::shared_ptr<Shared> shared_ = std::make_shared<Shared>();
-    std::atomic<Duration::rep> now_{Duration{std::chrono::hours{1000}}.count()};  // written under the mutex
-    std::vector<Sleeper> sleepers_;                                               // guarded by the mutex
+    std::atomic<Duration::rep> now_{start.count()};  // written under the mutex
+    std::vector<Sleeper> sleepers_;                  // guarded by the mutex
 };
 
 }  // namespace kunci::testing

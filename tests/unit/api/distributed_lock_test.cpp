@@ -373,11 +373,12 @@ TEST(DistributedLock, does_not_say_that_nothing_was_executed_after_an_attempt_th
 
 TEST(DistributedLock, waits_for_the_holder_and_takes_over) {
     ModelBench bench;
+    const TimePoint start = bench.clock.now();
     const auto held = bench.stranger.acquire("k", {.ttl = 10s});
     std::jthread waiter{[&] {
         auto guard = bench.locks.lock("k", {.ttl = 10s, .wait_timeout = 5s});
         EXPECT_TRUE(guard.held());
-        EXPECT_EQ(bench.clock.now(), TimePoint{1000h} + 1s);
+        EXPECT_EQ(bench.clock.now(), start + 1s);
     }};
     ASSERT_TRUE(bench.observer.await(Event::Kind::waiting));
     ASSERT_TRUE(bench.clock.await_sleepers(1));
@@ -387,6 +388,7 @@ TEST(DistributedLock, waits_for_the_holder_and_takes_over) {
 
 TEST(DistributedLock, tells_how_long_the_holder_would_live_on_when_the_wait_is_over) {
     ModelBench bench;
+    const TimePoint start = bench.clock.now();
     const auto held = bench.stranger.acquire("k", {.ttl = 10s});
     std::jthread waiter{[&] {
         try {
@@ -395,24 +397,25 @@ TEST(DistributedLock, tells_how_long_the_holder_would_live_on_when_the_wait_is_o
         } catch (const kunci::LockAcquisitionFailed& e) {
             EXPECT_EQ(e.holder_ttl(), 9500ms);
             EXPECT_EQ(e.attempts(), 2U);
-            EXPECT_EQ(bench.clock.now(), TimePoint{1000h} + 2s);
+            EXPECT_EQ(bench.clock.now(), start + 2s);
         }
     }};
     ASSERT_TRUE(bench.clock.await_sleepers(1));
     bench.clock.advance(500ms);
     ASSERT_TRUE(bench.clock.await_sleepers(1));  // it has looked again
-    bench.clock.advance_to(TimePoint{1000h} + 2s);
+    bench.clock.advance_to(start + 2s);
 }
 
 TEST(DistributedLock, is_cancelled_at_once_and_leaves_nothing) {
     ModelBench bench;
+    const TimePoint start = bench.clock.now();
     const auto held = bench.stranger.acquire("k", {.ttl = 10s});
     std::stop_source cancel;
     std::jthread waiter{[&] {
         EXPECT_THROW(
             static_cast<void>(bench.locks.lock("k", {.wait_timeout = 1h, .cancel = cancel.get_token()})),
             kunci::WaitCancelled);
-        EXPECT_EQ(bench.clock.now(), TimePoint{1000h});
+        EXPECT_EQ(bench.clock.now(), start);
     }};
     ASSERT_TRUE(bench.observer.await(Event::Kind::waiting));
     cancel.request_stop();

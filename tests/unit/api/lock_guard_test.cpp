@@ -554,6 +554,7 @@ TEST(LockGuard, knows_that_it_was_released_by_a_lost_first_attempt) {
 
 TEST(LockGuard, leaves_a_release_that_failed_in_the_destructor_to_the_background) {
     ModelBench bench;
+    const TimePoint start = bench.clock.now();
     {
         auto guard = bench.locks.lock("k", {.ttl = 20s});
         bench.faults.cut_link();
@@ -567,7 +568,7 @@ TEST(LockGuard, leaves_a_release_that_failed_in_the_destructor_to_the_background
         if (bench.clock.sleepers() >= 2) bench.clock.advance(10ms);
         std::this_thread::yield();
     }
-    EXPECT_LT(bench.clock.now(), TimePoint{1000h} + 15s) << "it must be the release, not the TTL";
+    EXPECT_LT(bench.clock.now(), start + 15s) << "it must be the release, not the TTL";
 }
 
 TEST(LockGuard, lets_the_exception_of_the_body_through_when_the_server_is_gone) {

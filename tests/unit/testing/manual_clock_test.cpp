@@ -16,9 +16,9 @@ using kunci::TimePoint;
 using kunci::Wakeup;
 using kunci::testing::ManualClock;
 
-TEST(ManualClock, starts_after_the_epoch_at_a_whole_millisecond) {
+TEST(ManualClock, starts_beyond_any_uptime_at_a_whole_millisecond) {
     const ManualClock clock;
-    EXPECT_GT(clock.now(), TimePoint{});
+    EXPECT_GT(clock.now(), TimePoint{std::chrono::years{10}});
     EXPECT_EQ(clock.now().time_since_epoch() % 1ms, 0ms);
 }
 
