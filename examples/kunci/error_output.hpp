@@ -44,7 +44,10 @@ class ErrorOutput {
 
     void write_pending(int timeout_ms) noexcept {
         pollfd interest{STDERR_FILENO, POLLOUT, 0};
-        while (!pending_.empty() && ::poll(&interest, 1, timeout_ms) > 0) {
+        while (!pending_.empty()) {
+            const int ready = ::poll(&interest, 1, timeout_ms);
+            if (ready < 0 && errno == EINTR) continue;
+            if (ready <= 0) return;
             // A pipe that is ready takes so much without blocking.
             const std::size_t size = (std::min)(pending_.size(), std::size_t{PIPE_BUF});
             const ssize_t written = ::write(STDERR_FILENO, pending_.data(), size);
