@@ -81,7 +81,7 @@ list(FILTER os_headers INCLUDE REGEX /detail/os/)
 add_merged(library FILES ${headers} ${engine_files})
 add_merged(portable_calls FILES ${os_headers} FLAGS -DKUNCI_OS_PORTABLE)
 add_merged(examples/boost FILES ${boost_headers} PROGRAMS ${boost_examples})
-add_merged(examples/examples PROGRAMS ${examples})
+add_merged(examples/examples PROGRAMS ${examples} FLAGS "-I${PROJECT_SOURCE_DIR}/examples")
 add_merged(examples/command FILES ${command_files} FLAGS -DKUNCI_VERSION_STRING="0")
 
 # False findings that lie in other libraries' headers, where no NOLINT can stand. The analyzer loses track of a

@@ -96,8 +96,7 @@ class PeriodicJob {
             if (overdue_.was_refused) note_holder();
             if (overdue_.holders >= holders_before_queueing) return locks_.lock(key_, options_);
             if (auto guard = locks_.lock_if_free(key_, options_, IfHeld::return_empty)) return guard;
-            overdue_.was_refused = true;
-            overdue_.pause = (std::max)(overdue_.pause, first_pause());
+            if (!std::exchange(overdue_.was_refused, true)) overdue_.pause = first_pause();
         }
     } catch (const WaitCancelled&) {
         return std::nullopt;
@@ -114,28 +113,31 @@ class PeriodicJob {
         }
     }
 
-    /// Backs off while one holder keeps the lock, as a run does that takes longer than the period.
+    /// Backs off while one holder keeps the lock, as a run does that takes longer than the period. A server without
+    /// scripts shows neither holders nor the record, so there each holder may be a run.
     void note_holder() {
-        std::string holder = locks_.engine_->digest_of_holder(key_);
-        if (!holder.empty() && holder == overdue_.last_holder) return back_off();
+        const std::optional<std::string> holder = locks_.engine_->digest_of_holder(key_);
+        if (!holder || (!holder->empty() && *holder == overdue_.last_holder)) return back_off();
         ++overdue_.holders;
         overdue_.pause = first_pause();
-        if (!holder.empty()) overdue_.last_holder = std::move(holder);
+        if (!holder->empty()) overdue_.last_holder = *holder;
     }
 
     /// Writes the record, unless another process has been quicker. Returns true if the work is to run now. Throws an
     /// `Error` that waiting cannot cure. REQUIRES: this thread holds the job's lock, and `stop` is the work's token.
     [[nodiscard]] bool begin_run(const std::stop_token& stop) try {
-        overdue_ = {.pause = (std::max)(overdue_.pause, first_pause())};
-        std::optional<LockToken> record =
-            locks_.try_acquire(record_, {.ttl = record_ttl(), .cancel = stop, .label = options_.label});
-        if (!record) return false;
+        overdue_ = {.pause = first_pause()};
+        LockToken record =
+            locks_.acquire(record_, {.ttl = record_ttl(), .cancel = stop, .label = options_.label});
         if (stop.stop_requested()) {
-            static_cast<void>(locks_.release(*record));  // so that another process makes this run
+            static_cast<void>(locks_.release(record));  // so that another process makes this run
             return false;
         }
         overdue_ = {};
         return true;
+    } catch (const LockAcquisitionFailed& refusal) {
+        if (const auto left = refusal.holder_ttl()) overdue_.pause = sleep_for_record(*left);
+        return false;
     } catch (const Error& error) {
         if (is_permanent(error.errc())) throw;
         return false;
@@ -154,8 +156,11 @@ class PeriodicJob {
         std::error_code error;
         const std::optional<LockHolders> record = locks_.holders(record_, error);
         if (!record || record->list.empty()) return std::nullopt;
-        return (std::min)(record->list.front().time_left, longest_sleep - last_millisecond) +
-               last_millisecond;
+        return sleep_for_record(record->list.front().time_left);
+    }
+
+    [[nodiscard]] static Duration sleep_for_record(std::chrono::milliseconds time_left) {
+        return (std::min)(time_left, longest_sleep - last_millisecond) + last_millisecond;
     }
 
     [[nodiscard]] Duration record_ttl() const { return period_ - last_millisecond; }

@@ -1,5 +1,6 @@
 #include <kunci/recursive_mutex.hpp>
 #include <kunci/run_every.hpp>
+#include <kunci/scripts/holders_script.hpp>
 
 #include "support/mentions.hpp"
 #include "support/model_bench.hpp"
@@ -25,6 +26,17 @@ using namespace std::chrono_literals;
 using Minutes = std::vector<long>;
 
 constexpr const char* record = "lock:job@kunci-next-run";
+
+/// Refuses `holders()`, as a server without scripts does.
+struct WithoutHolders {
+    Outcome execute(const Command& command, Deadline deadline) {
+        if (command.size() > 1 &&
+            (command[1] == scripts::holders.sha1 || command[1] == scripts::holders.text))
+            return Reply::error("ERR unknown command");
+        return inner.execute(command, deadline);
+    }
+    testing::InMemoryConnection inner;
+};
 
 class RunEvery : public ::testing::Test {
   protected:
@@ -136,6 +148,19 @@ TEST_F(RunEvery, does_not_wait_for_the_lock_during_a_run_even_if_that_is_longer_
     EXPECT_EQ(bench_.observer.count(Event::Kind::waiting), 0U);
     EXPECT_LT(bench_.observer.count(Event::Kind::refused),
               200U);  // one for each minute over the period
+}
+
+TEST_F(RunEvery, neither_waits_nor_polls_if_it_cannot_read_the_record) {
+    const auto other_run = bench_.stranger.acquire("job", {.ttl = 10min});
+    static_cast<void>(bench_.stranger.acquire("job@kunci-next-run", {.ttl = 1h}));
+    DistributedLock locks{
+        WithoutHolders{bench_.server.connect()}, bench_.clock, {.observer = &bench_.observer}};
+    start(locks);
+    pass(61min);
+    instances_.clear();
+    EXPECT_EQ(runs(), Minutes{60});
+    EXPECT_EQ(bench_.observer.count(Event::Kind::waiting), 0U);
+    EXPECT_LT(bench_.observer.count(Event::Kind::refused), 70U);
 }
 
 TEST_F(RunEvery, goes_back_to_its_record_if_another_instance_has_been_quicker) {

@@ -141,7 +141,8 @@ class Engine {
     [[nodiscard]] virtual std::optional<LockHolders> holders(std::string_view key,
                                                              std::error_code* error) = 0;
     /// Returns a text that stays the same for as long as one holder keeps the lock. It is empty if no holder is found.
-    [[nodiscard]] virtual std::string digest_of_holder(std::string_view key) = 0;
+    /// Returns nothing if the holders cannot be read.
+    [[nodiscard]] virtual std::optional<std::string> digest_of_holder(std::string_view key) = 0;
 
     /// Makes the next wait for `key` start at the front of its queue. For a caller that has not used its turn.
     virtual void give_first_position(std::string_view key) = 0;

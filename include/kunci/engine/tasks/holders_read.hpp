@@ -31,8 +31,10 @@ class HoldersRead {
         return std::nullopt;
     }
 
-    /// See `protocol::HoldersTally::digest_of_holder`.
-    [[nodiscard]] std::string digest_of_holder() const { return query_.digest_of_holder(); }
+    /// Returns nothing after a failure. See `protocol::HoldersTally::digest_of_holder`.
+    [[nodiscard]] std::optional<std::string> digest_of_holder() const {
+        return holders ? std::optional{query_.digest_of_holder()} : std::nullopt;
+    }
 
     /// At the end of the task, there are either holders or a failure.
     std::optional<LockHolders> holders;

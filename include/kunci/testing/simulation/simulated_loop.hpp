@@ -87,8 +87,13 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
         return call->holders ? std::optional{*call->holders} : std::nullopt;
     }
 
-    /// The asynchronous clients have no mutex, and so no way to the front.
+    // The asynchronous clients have no mutex and no `run_every`, and so none of these three.
     void give_first_position(std::string_view /*key*/) override {}
+    std::shared_ptr<kunci::detail::HeldLock> lock_if_free(std::string_view key, const LockOptions& options,
+                                                          IfHeld if_held) override {
+        return lock(key, options, if_held, nullptr);
+    }
+    std::optional<std::string> digest_of_holder(std::string_view /*key*/) override { return std::nullopt; }
 
     void report_deadlock(const LockKey& key, std::error_code* error) override {
         const protocol::Failure failure = protocol::failure_of_deadlock(key.view());
