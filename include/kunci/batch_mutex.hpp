@@ -70,7 +70,7 @@ class BatchMutex {
 
     /// Blocks until this thread has the lock. Throws the same exceptions as `LockOperations::lock()`.
     ///
-    /// A wait that times out may end with one try, which takes up to 250 ms more if the server hangs.
+    /// A wait that times out may end with one try, which takes up to 250 ms more if a near server hangs.
     void lock() { static_cast<void>(lock_within(detail::wait_of_mutex(options_), IfHeld::fail)); }
 
     /// Tries to get the lock without waiting. Returns false if it is held, by this process or another. Throws an `Error`
@@ -119,7 +119,7 @@ class BatchMutex {
     using IfHeld = detail::IfHeld;
     enum class WaitEnd { entered, refused_by_server, timed_out };
 
-    /// Enough for a server on another continent, and little beside the limit of a wait.
+    /// Enough for a slow answer, and little beside the limit of a wait. The client adds time for a far server.
     static constexpr std::chrono::milliseconds longest_last_try{250};
 
     /// The last copy releases the lock, and so must not end while `mutex_` is locked.

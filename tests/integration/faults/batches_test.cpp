@@ -4,6 +4,7 @@
 #include "support/batch_crowd.hpp"
 #include "support/cluster.hpp"
 #include "support/locks_on_redis.hpp"
+#include "support/repeat_if_stalled.hpp"
 #include "support/sentinel_group.hpp"
 #include "support/server_faults.hpp"
 #include "three_nodes.hpp"
@@ -15,6 +16,7 @@
 #include <cstddef>
 #include <future>
 #include <mutex>
+#include <stop_token>
 #include <thread>
 #include <vector>
 
@@ -101,6 +103,22 @@ TEST_F(Batches, tell_each_waiter_that_the_server_is_dead) {
     std::vector<std::future<void>> waits(8);
     for (auto& each : waits) each = std::async(std::launch::async, [&] { mutex.lock(); });
     for (auto& each : waits) EXPECT_THROW(each.get(), ConnectionError);
+}
+
+TEST_F(Batches, give_a_far_server_the_time_to_say_that_the_lock_is_busy) {
+    const RedisServer server;
+    Relay relay{server.port()};
+    Locks rival = client(server);
+    const LockToken held = rival.acquire("k", {.ttl = 1h});
+    Locks locks = client(relay);
+    warm_up(locks);
+    relay.delay(Relay::Way::to_client, 400ms, 400ms);
+    std::stop_source cancel;
+    BatchMutex mutex{locks, "k", {.cancel = cancel.get_token()}};
+    const std::jthread patient{[&] { EXPECT_THROW(mutex.lock(), WaitCancelled); }};
+    EXPECT_TRUE(poll_until([&] { return rival.holders("k").waiters == 1U; }, 20s));
+    EXPECT_NO_THROW(EXPECT_FALSE(mutex.try_lock_for(50ms))) << repeat_if_stalled(1s);
+    cancel.request_stop();
 }
 
 TEST_F(Batches, let_threads_take_two_mutexes_by_a_scoped_lock) {

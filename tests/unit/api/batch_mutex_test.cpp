@@ -249,18 +249,17 @@ TEST_F(BatchMutex, ends_a_timed_wait_near_its_limit_if_the_server_hangs) {
     kunci::BatchMutex mutex{locks, "k"};
     auto asking = start_thread([&] { return mutex.try_lock_for(2s); });
     ASSERT_TRUE(bench_.clock.await_waiters("k", 1));
-    auto behind = start_thread([&] {
-        const TimePoint begin = bench_.clock.now();
-        EXPECT_THROW(static_cast<void>(mutex.try_lock_for(200ms)), ConnectionError);
-        return bench_.clock.now() - begin;
-    });
+    auto behind = start_thread([&] { return mutex.try_lock_for(200ms); });
     ASSERT_TRUE(bench_.clock.await_waiters("k", 2));
+    EXPECT_TRUE(bench_.clock.advance_in_steps(400ms));
+    EXPECT_EQ(behind.wait_for(20s), std::future_status::ready);
     ASSERT_TRUE(bench_.clock.advance_in_steps(3s));
-    EXPECT_EQ(behind.get(), 400ms);
+    EXPECT_THROW(behind.get(), ConnectionError);
     EXPECT_THROW(asking.get(), ConnectionError);
 }
 
 TEST(BatchMutexDeathTest, must_not_be_destroyed_while_it_is_locked) {
+    ::testing::GTEST_FLAG(death_test_style) = "threadsafe";  // the child starts threads
     const auto lock_a_temporary = [] {
         ModelBench bench;
         kunci::BatchMutex{bench.locks, "k"}.lock();

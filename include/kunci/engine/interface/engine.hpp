@@ -123,7 +123,8 @@ class Engine {
 
     [[nodiscard]] virtual std::shared_ptr<HeldLock> lock(std::string_view key, const LockOptions& options,
                                                          IfHeld if_held, std::error_code* error) = 0;
-    /// Like `lock`, but waits only for servers that fail or are silent, and not for a holder. Throws each failure.
+    /// Like `lock`, but waits only for servers that fail or are silent, and not for a holder. Throws each failure. A wait
+    /// lasts for at least a few of the round trips that the client has seen, so that a far server can answer.
     [[nodiscard]] virtual std::shared_ptr<HeldLock> lock_if_free(std::string_view key,
                                                                  const LockOptions& options,
                                                                  IfHeld if_held) = 0;

@@ -287,6 +287,8 @@ class Acquire final : protocol::Caller::Owner {
         if (m.lease.tries_in_rounds()) m.why_no_quorum = client_.nodes->why_no_quorum();
         if (!m.why_no_quorum.empty()) return m.caller.cancel();
         review_subscription(m);
+        if (const protocol::StepResult step = m.caller.last_step(); step.found == protocol::LeaseTry::refused)
+            client_.state.note_step_estimate(step.estimate);
         if (!m.membership.note()) client_.state.do_without_queue();
         m.caller.go_on(now());
         const protocol::WaitReport& report = m.caller.report();

@@ -140,6 +140,10 @@ class ClientState {
         if (!has_worked()) has_worked_.store(true, std::memory_order_relaxed);
     }
 
+    /// The `StepResult::estimate` of the last step that has found a lock taken. It tells far servers from silent servers.
+    [[nodiscard]] Duration step_estimate() const { return step_estimate_.load(std::memory_order_relaxed); }
+    void note_step_estimate(Duration estimate) { step_estimate_.store(estimate, std::memory_order_relaxed); }
+
     /// Call before `learn_from`, if the wait has had a position in the queue. See `LeaseTerms::lacks_messages`.
     void note_position_in_queue() {
         if (lacks_messages_) hand_off_.store(true, std::memory_order_relaxed);
@@ -297,6 +301,7 @@ class ClientState {
     std::atomic<bool> has_asked_{false};
     // Relaxed: it guards no other data.
     std::atomic<bool> has_worked_{false};
+    std::atomic<Duration> step_estimate_{Duration::zero()};
     // Relaxed: it is an estimate. An old one can cost a second round trip for a fencing token.
     std::atomic<Duration> time_of_day_;
 };
