@@ -182,7 +182,7 @@ TEST_F(CallbackEnd, ends_retries_that_multiply) {
 TEST_F(CallbackEnd, lets_a_long_clean_up_release_one_guard_after_the_other) {
     occupy("busy");
     std::vector<CallbackLockGuard> guards;
-    for (int i = 0; i < 300; ++i) guards.push_back(lock(std::to_string(i)));
+    for (int i = 0; i < 1100; ++i) guards.push_back(lock(std::to_string(i)));
     std::function<void()> release_last;
     release_last = [&] {
         guards.back().release([&](const CallbackError&, bool) {
@@ -194,6 +194,22 @@ TEST_F(CallbackEnd, lets_a_long_clean_up_release_one_guard_after_the_other) {
     locks_.reset();
     EXPECT_EQ(guards.size(), 0U);
     EXPECT_TRUE(is_freed("0"));
+}
+
+TEST_F(CallbackEnd, ends_a_loop_that_releases_one_guard_again_and_again) {
+    occupy("busy");
+    CallbackLockGuard guard = lock("k");
+    int calls = 0;
+    std::function<void(const CallbackError&, bool)> release_again;
+    release_again = [&](const CallbackError&, bool) {
+        ++calls;
+        guard.release(release_again);
+    };
+    locks_->lock("busy", lasting,
+                 [&](const CallbackError&, const CallbackLockGuard&) { guard.release(release_again); });
+    locks_.reset();
+    EXPECT_EQ(calls, 1 + 1000);
+    EXPECT_TRUE(is_freed("k"));
 }
 
 TEST_F(CallbackEnd, tells_the_observer_of_the_last_releases) {

@@ -82,6 +82,10 @@ class Call final : public PendingCall {
     void start(detail::AsyncEngine& engine, const std::shared_ptr<detail::AsyncCall>& self) override {
         operation_->start(engine, self);
     }
+    [[nodiscard]] detail::AsyncTenure* tenure_to_release() const override {
+        if constexpr (Operation::is_of_guard) return operation_ ? operation_->tenure.get() : nullptr;
+        return nullptr;
+    }
     void complete(bool /*at_once*/) override { dispatcher_->complete(*this); }
 
     void invoke(Handle owner) override {

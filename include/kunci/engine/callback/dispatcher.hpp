@@ -64,13 +64,15 @@ class PendingCall : public detail::AsyncCall {
     };
 
     virtual void start(detail::AsyncEngine& engine, const std::shared_ptr<detail::AsyncCall>& self) = 0;
+    /// Null unless the call releases a guard.
+    [[nodiscard]] virtual detail::AsyncTenure* tenure_to_release() const = 0;
     /// Runs the callback, and destroys it. `owner` is for a guard, and is null if there is none.
     virtual void invoke(Handle owner) = 0;
     /// Only destroys the callback.
     virtual void forget() noexcept = 0;
 
-    int depth_ =
-        0;  // how many calls in a row, including this call, callbacks have started while a destructor waited
+    /// How many calls in a row, including this call, callbacks have started while a destructor waited.
+    int depth_ = 0;
     Stage stage_ = Stage::created;                                // guarded by the dispatcher's mutex
     std::list<std::shared_ptr<PendingCall>>::iterator position_;  // in the list of its stage
 };
@@ -117,11 +119,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         const Lock lock{mutex_};
         KUNCI_ASSERT(call->stage_ == Stage::created);
         if (is_closed_) return Start::too_late;
-        if (is_draining_) {
-            call->depth_ = is_on_own_thread() ? depth_of_callback_ + 1 : 1;
-            if (call->depth_ > max_depth || late_calls_ == max_late_calls) return Start::dropped;
-            ++late_calls_;
-        }
+        if (is_draining_ && !admit_late(*call)) return Start::dropped;
         if (is_client_closed_ && call->acquires_for_handler) cancel_locked(*call, Canceller::destructor);
         const bool has_result = static_cast<bool>(call->error);
         if (!has_result) start_in_engine(call);
@@ -182,6 +180,20 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     static constexpr int max_late_calls = 100'000;
 
     [[nodiscard]] bool is_on_own_thread() const { return thread_.get_id() == std::this_thread::get_id(); }
+
+    /// Counts a call that starts while a destructor waits. Returns false if it is beyond a limit.
+    [[nodiscard]] bool admit_late(PendingCall& call) {
+        KUNCI_ASSERT(detail::is_locked(mutex_) && is_client_closed_);
+        call.depth_ = is_on_own_thread() ? depth_of_callback_ : 0;
+        // A guard gives up its lock only once, and a closed client grants no more. So such releases come to an end.
+        detail::AsyncTenure* const tenure = call.tenure_to_release();
+        if (tenure != nullptr &&
+            client()->read([&](auto&) { return tenure->remaining() > Duration::zero(); }))
+            return true;
+        if (++call.depth_ > max_depth || late_calls_ == max_late_calls) return false;
+        ++late_calls_;
+        return true;
+    }
 
     /// While a destructor waits, the call is cancelled before the engine runs again, so that no reply can come first.
     void start_in_engine(const Call& call) {
