@@ -172,6 +172,8 @@ TEST_F(BreakMany, names_the_locks_that_an_interrupted_break_by_label_has_left_ta
     EXPECT_PRED2(contains, again.err,
                  "still running for 4 locks: job:1, job:2, mail, ...; --label 'being broken'");
     EXPECT_PRED2(contains, break_at_once({"--prefix=ma", "--label=web-3:mail"}).err, "for 1 lock: mail;");
+    const Result shared = kunci_on(server_, {"break", "--prefix=pool", "--yes"});
+    EXPECT_PRED2(contains, shared.out, "the notice of an earlier break is still running");
     EXPECT_PRED2(contains, break_at_once({"--label=being broken"}).out, "broke 4 of 4 locks");
     EXPECT_EQ(keys(), "job:3 job:daily@last-run job:foreign");
 }

@@ -83,7 +83,7 @@ void name_locks_being_broken(const ServerSet& servers, BreakOptions options) {
     for (const LockStatus& each : select_locks(servers, options).locks) keys.push_back(each.key);
     if (keys.empty()) return;
     say("the notice of an earlier break is still running for " + counted(keys.size(), "lock") + ": " +
-        first_few(keys) + "; --label '" + *options.selection.label + "' selects all such locks");
+        first_few(keys) + "; --label '" + *options.selection.label + "' --notice 0 frees all such locks");
 }
 
 /// Says that a selection has found nothing, and why it may not mean what the user thinks.

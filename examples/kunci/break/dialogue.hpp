@@ -12,6 +12,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <cctype>
 #include <chrono>
 #include <iostream>
@@ -63,7 +64,11 @@ auto with_progress(const BreakOptions& options, const auto& run) {
 
 /// Whether the notice period of an earlier break keeps the lock taken.
 [[nodiscard]] inline bool is_being_broken(const LockStatus& lock) {
-    return lock.label == detail::admin::long_notice_label;
+    const auto has_notice = [](const auto& holder) {
+        return holder.label == detail::admin::long_notice_label;
+    };
+    if (!lock.is_shared()) return has_notice(lock);
+    return !lock.holders->list.empty() && std::ranges::all_of(lock.holders->list, has_notice);
 }
 inline constexpr const char* words_of_earlier_break =
     "not broken: the notice of an earlier break is still running; --notice 0 ends it";
