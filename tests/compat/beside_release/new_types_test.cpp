@@ -5,6 +5,7 @@
 #include "support/batch_crowd.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/queue_reaches.hpp"
+#include "support/recording_observer.hpp"
 
 #include <gtest/gtest.h>
 
@@ -61,14 +62,16 @@ TEST_F(BesideTheLastRelease, a_recursive_mutex_keeps_it_out_until_the_outermost_
 TEST_F(BesideTheLastRelease, a_periodic_job_does_not_overlap_its_holder_of_the_same_key) {
     ASSERT_EQ(old_.ask("lock job 30000"), "locked");
     std::stop_source shutdown;
+    RecordingObserver observer;
+    Locks locks = client(server_, {.operation_timeout = 10s, .observer = &observer});
     auto instance = std::async(std::launch::async, [&] {
-        run_every(locks_, "job", 1h, {.cancel = shutdown.get_token()}, [&] {
+        run_every(locks, "job", 1h, {.cancel = shutdown.get_token()}, [&] {
             ++entries_;
             EXPECT_EQ(Actor{server_.url()}.ask("lock job 30000"), "refused");
             shutdown.request_stop();
         });
     });
-    EXPECT_TRUE(queue_reaches(server_, 1));
+    EXPECT_TRUE(observer.await(Event::Kind::refused));
     EXPECT_EQ(entries_, 0U);
     EXPECT_EQ(old_.ask("release job"), "true");
     instance.get();
