@@ -28,10 +28,9 @@ namespace kunci::detail::admin {
     return !label.empty() && LockLabel::fit(label).view() == label;
 }
 
-/// For a string. A shared token is never one, but the reservation for a waiter that will share the lock is.
-[[nodiscard]] inline bool is_value_of_lock(const std::string& value) {
-    return value == "released" ||
-           (is_valid_token(value) && (!is_shared(value) || scripts::is_name_of_waiter(value)));
+/// A shared token is never the value of a string, but the reservation for a waiter that will share the lock is.
+[[nodiscard]] inline bool is_token_of_string(const std::string& value) {
+    return is_valid_token(value) && (!is_shared(value) || scripts::is_name_of_waiter(value));
 }
 
 /// For a live member of a sorted set: a holder, a reservation, or a rest of `hold_at_least`.
@@ -63,7 +62,8 @@ namespace kunci::detail::admin {
     // A checksum looks like a token, but every lock expires.
     if (lock.status.is_stuck || lock.is_permanent) return true;
     if (lock.status.has_other_type) return !may_be_group(lock, servers);
-    return lock.secrets.empty() || !is_value_of_lock(lock.secrets.front());
+    if (is_rest(lock)) return false;
+    return lock.secrets.empty() || !is_token_of_string(lock.secrets.front());
 }
 
 }  // namespace kunci::detail::admin
