@@ -16,7 +16,7 @@
 
 namespace kunci::protocol {
 
-/// For whoever gets the outcome of a command. `late_reply` is `Command::late_reply()`, and may be null.
+/// Call with the outcome of each command. `late_reply` is `Command::late_reply()`, and may be null.
 inline void fill_late_reply(const std::shared_ptr<kunci::detail::LateReply>& late_reply,
                             const Outcome& outcome) noexcept {
     if (late_reply && outcome.has_reply()) late_reply->note(outcome.reply());

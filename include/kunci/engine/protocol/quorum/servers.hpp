@@ -26,7 +26,7 @@ inline void check_nodes(const Addresses& addresses) {
         std::string why = "kunci: a Redlock needs an odd number of servers from 3 to " +
                           std::to_string(most_nodes) + ", not " + std::to_string(nodes);
         if (nodes % 2 == 0 && nodes > 2) why += ": one more than an odd number tolerates no further failure";
-        // Whoever has left out a dead server must not go on to leave out another.
+        // A dead server may have been left out. Leaving out another would make the number odd, and the quorum wrong.
         if (nodes < most_nodes) why += "; name all servers, also those that are down";
         throw std::invalid_argument(why);
     }
