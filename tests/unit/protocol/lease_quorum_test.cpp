@@ -517,6 +517,27 @@ TEST(LeaseOnThreeNodes, waits_for_no_dead_node_when_another_has_voted_for_somebo
     EXPECT_EQ(far.lease.try_state(), Try::granted) << "it may only be further away";
 }
 
+TEST(LeaseOnThreeNodes, releases_on_a_refusing_node_only_if_its_server_has_granted_under_another_address) {
+    const auto from_server = [](std::uint64_t server, kunci::Outcome outcome) {
+        outcome.set_origin(server);
+        return outcome;
+    };
+    for (const bool is_one_server : {false, true}) {
+        LeaseScript s{{.nodes = 3, .ttl = 10s}};
+        s.lease.begin({.deadline = s.now + 1s, .is_last = true});
+        const auto requests = s.requests();
+        s.answer(requests[1], from_server(11, LeaseScript::taken()));
+        s.answer(requests[2], from_server(is_one_server ? 11 : 12, LeaseScript::ok()));
+        s.answer(requests[0], from_server(10, LeaseScript::taken()));
+        ASSERT_EQ(s.lease.try_state(), Try::refused);
+
+        s.lease.release(s.now, s.now + 1s, true);
+        std::vector<std::size_t> asked;
+        for (const Request& release : s.requests()) asked.push_back(release.node);
+        EXPECT_EQ(asked, (is_one_server ? std::vector<std::size_t>{1, 2} : std::vector<std::size_t>{2}));
+    }
+}
+
 TEST(LeaseOnThreeNodes, gives_a_missing_key_back_only_after_a_quorum_has_confirmed_the_lease) {
     LeaseScript s{{.nodes = 3, .ttl = 30s}};
     s.acquire();

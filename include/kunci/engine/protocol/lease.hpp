@@ -468,7 +468,7 @@ class Lease {
     }
 
     /// `again`: continues an earlier release, only on the nodes that still need it. Nor does a refused try ask the nodes
-    /// that have refused it.
+    /// that have refused it, unless its own key may be the reason: the other address may soon lead elsewhere.
     void start_release(TimePoint now, TimePoint deadline, bool persistent, bool again) {
         vote().begin(std::exchange(phase_, Phase::releasing));
         release_state_ = Release::pending;
@@ -476,7 +476,8 @@ class Lease {
         if (persistent) terms_.operation_timeout = background_timeout(terms_.operation_timeout);
         const bool skips_clean_nodes = again || try_state_ == Try::refused;
         for (auto& node : nodes_) {
-            if (!(skips_clean_nodes && node.is_clean())) ReleasePlan::start(node, now);
+            const bool is_clean = node.is_clean() && !has_key_under_another_address(node, nodes_);
+            if (!(skips_clean_nodes && is_clean)) ReleasePlan::start(node, now);
         }
         settle_release(now);
     }

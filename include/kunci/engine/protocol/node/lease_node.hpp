@@ -97,7 +97,7 @@ struct LeaseNode {
     // For these, see `QuorumVote`:
     bool in_trouble = false;             ///< The last refresh on this node failed.
     bool has_key_too_late = false;       ///< It has come when the lock may have been lost already.
-    std::uint64_t server = 0;            ///< `Outcome::origin()` of the last yes that counted; 0 if unknown.
+    std::uint64_t server = 0;            ///< `Outcome::origin()` of its last vote; 0 if unknown.
     std::optional<TimePoint> missed_at;  ///< The key was found missing, and the cause is not known yet.
     /// At the latest. `min()`: the acquire has made the key, or a quorum has confirmed the lock since it came.
     TimePoint has_key_since = (TimePoint::min)();

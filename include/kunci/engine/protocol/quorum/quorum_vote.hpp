@@ -155,6 +155,7 @@ class QuorumVote final : public Vote {
 
     void check_reply(LeaseNode& node, const LeaseNodes& nodes, std::uint64_t origin, TimePoint now) override {
         if (node.exchange.is_acquire()) earlier_rounds_.recognise_holder(node.exchange);
+        if (node.exchange.said(Verdict::Answer::no)) node.server = origin;
         refuse_second_vote(node, nodes, origin, now);
     }
 

@@ -75,6 +75,14 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
                "this server has voted under another address already");
 }
 
+/// Whether the server of `node` has our key under another address. That key may be why `node` has refused the try.
+[[nodiscard]] inline bool has_key_under_another_address(const LeaseNode& node, const LeaseNodes& nodes) {
+    const auto has_it = [&](const LeaseNode& other) {
+        return &other != &node && other.server == node.server && other.has_key();
+    };
+    return node.server != 0 && algo::any_of(nodes, has_it);
+}
+
 /// The state of a try, given the replies so far.
 [[nodiscard]] inline LeaseTry count_votes(const LeaseNodes& nodes, std::size_t quorum) {
     const std::size_t yes = count_nodes(nodes, &LeaseNode::voted_yes);
