@@ -121,6 +121,25 @@ TEST_F(Batches, give_a_far_server_the_time_to_say_that_the_lock_is_busy) {
     cancel.request_stop();
 }
 
+TEST_F(Batches, do_not_take_a_server_for_far_because_of_one_slow_refusal) {
+    const RedisServer server;
+    Relay relay{server.port()};
+    Locks rival = client(server);
+    const LockToken held = rival.acquire("k", {.ttl = 1h});
+    Locks locks = client(relay, {.operation_timeout = 30s});
+    warm_up(locks);
+    std::stop_source cancel;
+    BatchMutex mutex{locks, "k", {.cancel = cancel.get_token()}};
+    const std::jthread patient{[&] { EXPECT_THROW(mutex.lock(), WaitCancelled); }};
+    EXPECT_TRUE(poll_until([&] { return rival.holders("k").waiters == 1U; }, 20s));
+    const LockToken other = rival.acquire("other", {.ttl = 1h});
+    relay.delay(Relay::Way::to_client, 2s, 2s);
+    EXPECT_FALSE(locks.try_lock("other"));
+    // The same delay now looks like a server that hangs.
+    EXPECT_THROW(static_cast<void>(mutex.try_lock_for(200ms)), ConnectionError) << repeat_if_stalled(1s);
+    cancel.request_stop();
+}
+
 TEST_F(Batches, let_threads_take_two_mutexes_by_a_scoped_lock) {
     const RedisServer server;
     Locks locks = client(server);

@@ -24,6 +24,7 @@
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -157,6 +158,7 @@ class Acquire final : protocol::Caller::Owner {
         std::string why_no_quorum;  // if it is not empty, even a grant does not count
         std::optional<protocol::TtlQuery> ttl_query;
         std::optional<protocol::Failure> failure;
+        Duration shortest_step = (Duration::max)();  // of those that got a reply
         bool has_told_of_waiting = false;
     };
     using State = protocol::Caller::State;
@@ -287,8 +289,7 @@ class Acquire final : protocol::Caller::Owner {
         if (m.lease.tries_in_rounds()) m.why_no_quorum = client_.nodes->why_no_quorum();
         if (!m.why_no_quorum.empty()) return m.caller.cancel();
         review_subscription(m);
-        if (const protocol::StepResult step = m.caller.last_step(); step.found == protocol::LeaseTry::refused)
-            client_.state.note_step_estimate(step.estimate);
+        note_step_estimate(m);
         if (!m.membership.note()) client_.state.do_without_queue();
         m.caller.go_on(now());
         const protocol::WaitReport& report = m.caller.report();
@@ -298,6 +299,13 @@ class Acquire final : protocol::Caller::Owner {
         if (!m.troubles.is_news(report.verdict().code, now())) return;
         const std::string words = protocol::words_of(report.verdict(), client_.address_of());
         notify_in_wait(m, protocol::event_of_trouble(key_.view(), m.caller, words, now()));
+    }
+
+    void note_step_estimate(Machines& m) const {
+        const protocol::StepResult step = m.caller.last_step();
+        if (step.found == protocol::LeaseTry::failed || !policy_.waits_for_holder()) return;
+        m.shortest_step = (std::min)(m.shortest_step, step.estimate);
+        client_.state.note_step_estimate(m.shortest_step);
     }
 
     static void review_subscription(Machines& m) {

@@ -140,7 +140,8 @@ class ClientState {
         if (!has_worked()) has_worked_.store(true, std::memory_order_relaxed);
     }
 
-    /// The `StepResult::estimate` of the last step that has found a lock taken. It tells far servers from silent servers.
+    /// The least `StepResult::estimate` of the last wait for a holder. It tells far servers from silent servers. A single
+    /// step would not do, because that step may have met a stall.
     [[nodiscard]] Duration step_estimate() const { return step_estimate_.load(std::memory_order_relaxed); }
     void note_step_estimate(Duration estimate) { step_estimate_.store(estimate, std::memory_order_relaxed); }
 
