@@ -2,6 +2,7 @@
 #include "callback_bench.hpp"
 
 #include <functional>
+#include <optional>
 #include <stop_token>
 #include <system_error>
 #include <thread>
@@ -193,6 +194,28 @@ TEST_F(CallbackEnd, lets_a_long_clean_up_release_one_guard_after_the_other) {
     locks_->lock("busy", lasting, [&](const CallbackError&, const CallbackLockGuard&) { release_last(); });
     locks_.reset();
     EXPECT_EQ(guards.size(), 0U);
+    EXPECT_TRUE(is_freed("0"));
+}
+
+TEST_F(CallbackEnd, lets_a_long_clean_up_release_one_token_after_the_other) {
+    occupy("busy");
+    CallbackLockClient& locks = *locks_;
+    std::vector<LockToken> tokens;
+    for (int i = 0; i < 1100; ++i) {
+        const Answer<std::optional<LockToken>> answer;
+        locks.acquire(std::to_string(i), lasting, answer);
+        tokens.push_back(answer.take().value());
+    }
+    std::function<void()> release_last;
+    release_last = [&] {
+        locks.release(tokens.back(), [&](const CallbackError&, bool) {
+            tokens.pop_back();
+            if (!tokens.empty()) release_last();
+        });
+    };
+    locks.lock("busy", lasting, [&](const CallbackError&, const CallbackLockGuard&) { release_last(); });
+    locks_.reset();
+    EXPECT_EQ(tokens.size(), 0U);
     EXPECT_TRUE(is_freed("0"));
 }
 

@@ -139,7 +139,7 @@ class CallbackLockClient {
     /// destroys the client, the others run or are posted inside the destructor.
     ///
     /// A call that a callback starts meanwhile is cancelled too. So that a loop of retries cannot keep the destructor,
-    /// there may be 1000 such calls in a row, and 100,000 in all. The release of a guard that holds its lock does not
+    /// there may be 1000 such calls in a row, and 100,000 in all. The first release of each guard or token does not
     /// count. A further call is never called back. If a coroutine awaits that call, the coroutine keeps its guards and
     /// their locks until you destroy it.
     ///

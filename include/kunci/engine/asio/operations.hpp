@@ -156,8 +156,9 @@ class UseToken {
     }
 
     [[nodiscard]] bool is_release() const { return !ttl_; }
+    [[nodiscard]] const LockToken& token() const { return original_ != nullptr ? *original_ : *copy_; }
     void start(detail::AsyncEngine& engine, const CallPointer& call) const {
-        call->token = original_ != nullptr ? *original_ : *copy_;
+        call->token = token();
         ttl_ ? engine.refresh(call, *ttl_) : engine.release(call);
         if (original_ != nullptr && !ttl_) detail::TokenAccess::known(*original_).is_spent = true;
     }

@@ -8,6 +8,7 @@
 #include <kunci/errc.hpp>
 #include <kunci/error.hpp>
 
+#include <concepts>
 #include <exception>
 #include <functional>
 #include <memory>
@@ -82,9 +83,12 @@ class Call final : public PendingCall {
     void start(detail::AsyncEngine& engine, const std::shared_ptr<detail::AsyncCall>& self) override {
         operation_->start(engine, self);
     }
-    [[nodiscard]] detail::AsyncTenure* tenure_to_release() const override {
-        if constexpr (Operation::is_of_guard) return operation_ ? operation_->tenure.get() : nullptr;
-        return nullptr;
+    [[nodiscard]] std::optional<ReleaseTarget> release_target() const override {
+        if (!operation_ || !operation_->is_release()) return std::nullopt;
+        if constexpr (std::same_as<Operation, asio_detail::ReleaseGuard>) return operation_->tenure.get();
+        if constexpr (std::same_as<Operation, asio_detail::UseToken>)
+            return KeyAndToken{operation_->token().key(), operation_->token().token()};
+        return std::nullopt;
     }
     void complete(bool /*at_once*/) override { dispatcher_->complete(*this); }
 

@@ -22,9 +22,11 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <thread>
 #include <utility>
+#include <variant>
 #include <vector>
 
 namespace kunci::callback_detail {
@@ -43,6 +45,10 @@ enum class Start : std::uint8_t {
     dropped,   // a callback that tries again after each failure must not keep the destructor for ever
     too_late,  // the threads have ended
 };
+
+using KeyAndToken = std::pair<std::string, std::string>;
+/// Identifies the guard or the token of a release. The pointer is only compared.
+using ReleaseTarget = std::variant<const detail::AsyncTenure*, KeyAndToken>;
 
 /// A call, until its callback begins. So long, its grant can be taken back.
 class PendingCall : public detail::AsyncCall {
@@ -64,8 +70,8 @@ class PendingCall : public detail::AsyncCall {
     };
 
     virtual void start(detail::AsyncEngine& engine, const std::shared_ptr<detail::AsyncCall>& self) = 0;
-    /// Null unless the call releases a guard.
-    [[nodiscard]] virtual detail::AsyncTenure* tenure_to_release() const = 0;
+    /// Empty unless the call is a release.
+    [[nodiscard]] virtual std::optional<ReleaseTarget> release_target() const = 0;
     /// Runs the callback, and destroys it. `owner` is for a guard, and is null if there is none.
     virtual void invoke(Handle owner) = 0;
     /// Only destroys the callback.
@@ -185,11 +191,9 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     [[nodiscard]] bool admit_late(PendingCall& call) {
         KUNCI_ASSERT(detail::is_locked(mutex_) && is_client_closed_);
         call.depth_ = is_on_own_thread() ? depth_of_callback_ : 0;
-        // A guard gives up its lock only once, and a closed client grants no more. So such releases come to an end.
-        detail::AsyncTenure* const tenure = call.tenure_to_release();
-        if (tenure != nullptr &&
-            client()->read([&](auto&) { return tenure->remaining() > Duration::zero(); }))
-            return true;
+        // A closed client grants no more locks. So first releases come to an end, and no tenure's address is reused.
+        const std::optional<ReleaseTarget> target = call.release_target();
+        if (target && released_late_.insert(*target).second) return true;
         if (++call.depth_ > max_depth || late_calls_ == max_late_calls) return false;
         ++late_calls_;
         return true;
@@ -342,6 +346,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     std::list<Call> running_;  // guarded by mutex_, as is all below
     std::list<Call> ready_;
     std::list<Call> handed_over_;
+    std::set<ReleaseTarget> released_late_;  // while a destructor waited
     bool is_dispatching_ = false;
     bool is_draining_ = false;       // a destructor waits for the callbacks
     int late_calls_ = 0;             // how many have started meanwhile
