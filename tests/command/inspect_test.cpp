@@ -283,6 +283,18 @@ TEST(Break, leaves_everything_as_it_is_unless_the_answer_is_yes) {
     EXPECT_TRUE(locks.refresh(token, never_long));
 }
 
+TEST(Break, says_that_a_sorted_set_is_no_lock_though_a_member_looks_like_a_limit) {
+    const RedisServer server;
+    for (const char* score : {"5", "9999999999999"}) {  // as the end of a holder: long ago, and far ahead
+        server.command({"ZADD", "lock:sizes", score, "2*4"});
+        server.command({"EXPIRE", "lock:sizes", "600"});
+        const Result result = kunci_on(server, {"break", "sizes", "--yes"});
+        EXPECT_EQ(result.exit_code, 1);
+        EXPECT_TRUE(contains(result.err, "it is no lock")) << result.err;
+        EXPECT_EQ(server.command({"ZSCORE", "lock:sizes", "2*4"}).text(), score);
+    }
+}
+
 TEST(Break, does_not_hurt_a_holder_who_came_after_the_question) {
     const RedisServer server;
     auto locks = client(server);

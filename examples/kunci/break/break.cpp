@@ -2,6 +2,7 @@
 
 #include <kunci/admin.hpp>
 #include <kunci/detail/companion_key.hpp>
+#include <kunci/engine/admin/readings.hpp>
 
 #include "../answers.hpp"
 #include "../last_runs.hpp"
@@ -103,7 +104,7 @@ struct Ending {
     if (!lock.tenure.empty()) return ask_and_break(servers, lock, options);
     if (lock.may_be_shared() || (lock.is_shared() && !lock.errors.empty()))
         return {exit_code::trouble, "not broken, since its holders cannot be read"};
-    if (lock.has_other_type && lock.state == State::held) return changed_hands();
+    if (detail::admin::has_shown_members(lock)) return changed_hands();  // they have left since
     if (lock.is_of_other_library())
         return {exit_code::failure, "not broken, since only that library can release it"};
     return {exit_code::failure, "not broken, since it is no lock; if it has to go, use redis-cli del"};

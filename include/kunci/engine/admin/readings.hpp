@@ -30,6 +30,12 @@ namespace kunci::detail::admin {
            lock.time_left != (std::chrono::milliseconds::max)();
 }
 
+/// Whether `add_holders` has seen a holder, a reservation or a rest of `hold_at_least`. That the key counts as shared
+/// proves less: in an application's sorted set, a member such as "2*4" is enough for that.
+[[nodiscard]] inline bool has_shown_members(const LockStatus& lock) {
+    return lock.is_shared() && lock.holders->list.size() + lock.holders->reserved + lock.holders->kept > 0;
+}
+
 [[nodiscard]] inline bool is_token(const std::string& value) {
     return !label_of(value + "/.").empty();  // only a token yields a label
 }

@@ -9,7 +9,6 @@
 #include <kunci/engine/admin/readings.hpp>
 #include <kunci/engine/admin/servers.hpp>
 #include <kunci/engine/admin/tenures.hpp>
-#include <kunci/lock_holders.hpp>
 #include <kunci/lock_label.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/scripts/queue_functions.hpp>
@@ -42,15 +41,12 @@ namespace kunci::detail::admin {
     return is_shared(padded) && (label == scripts::waiter_suffix.substr(1) || label == "released");
 }
 
-/// For a key that is no string. That the key counts as shared proves nothing: a member such as "2*4" is enough for that.
+/// For a key that is no string.
 [[nodiscard]] inline bool may_be_group(const Reading& lock, const Servers& servers) {
     if (!lock.secrets.empty()) return std::ranges::all_of(lock.secrets, is_member_of_group);
     // Without secrets, a break changes nothing. But it must not call a lock foreign whose members could not be read, or
     // have just left.
-    if (is_unread(lock, servers)) return true;
-    if (!lock.status.is_shared()) return false;
-    const LockHolders& seen = *lock.status.holders;
-    return seen.list.size() + seen.reserved + seen.kept > 0;
+    return is_unread(lock, servers) || has_shown_members(lock.status);
 }
 
 /// Whether the key is no lock of kunci, or a record of `kunci run`. A key that no server has shown is not spared, so that
