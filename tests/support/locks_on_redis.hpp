@@ -58,20 +58,23 @@ inline void warm_up(Locks& locks) {
 template <typename Servers, typename Projection = std::identity>
 LockToken acquire_everywhere(LockOperations& locks, std::string_view name, LockOptions options,
                              const Servers& servers, Projection server_of = {}) {
+    const Bound patience = std::chrono::seconds{10} + slack;
     options.wait_timeout = std::chrono::seconds{10};
     std::optional<LockToken> token;
     const auto has_it = [&](const RedisServer& each) {
         return each.command({"EXISTS", token->key()}).integer() == 1;
     };
     const auto reaches_all = [&] {
-        if (token) static_cast<void>(locks.release(*token));
+        if (token) {
+            static_cast<void>(locks.release(*token));
+            // A release ends with its quorum too. A key that is still there would pass for that of the next try.
+            poll_until([&] { return std::ranges::none_of(servers, has_it, server_of); }, patience);
+        }
         token = locks.acquire(name, options);
         return poll_until([&] { return std::ranges::all_of(servers, has_it, server_of); },
                           std::chrono::milliseconds{200});
     };
-    if (!poll_until(reaches_all, std::chrono::seconds{10} + slack)) {
-        throw std::runtime_error("no connection to some server");
-    }
+    if (!poll_until(reaches_all, patience)) throw std::runtime_error("no connection to some server");
     return *token;
 }
 

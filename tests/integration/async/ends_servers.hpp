@@ -46,6 +46,11 @@ class Servers {
     [[nodiscard]] std::size_t waiters(const std::string& key) {
         return sum({"ZCARD", "waiters-order:{lock:" + key + "}"});
     }
+    [[nodiscard]] bool has_reservation(const std::string& key) {
+        return std::ranges::any_of(controls_, [&](RawClient& control) {
+            return to_text(control.command({"GET", "lock:" + key})).ends_with("/next waiter");
+        });
+    }
     [[nodiscard]] bool has_subscriber() {
         return std::ranges::any_of(controls_, [](RawClient& control) {
             return !control.command({"PUBSUB", "CHANNELS"}).elements().empty();

@@ -135,10 +135,17 @@ class AsyncEnds : public ::testing::TestWithParam<std::size_t> {
         if (scene.keeps_key()) {
             EXPECT_TRUE(servers_.most_have(key));
         } else {
+            if (servers_.size() > 1 && scene.is_granted()) outlive_reservation(key);
             expect_free(key, may_leave_one);
         }
         if (!survivor_ttl_) expect_free(scene.bystander_key(), may_leave_one);
         return was_running;
+    }
+
+    /// An acquire ends with its quorum, and may miss the server that has reserved the lock for it. That reservation
+    /// ends by itself, long before the TTL.
+    void outlive_reservation(const std::string& key) {
+        EXPECT_TRUE(poll_until([&] { return !servers_.has_reservation(key); }, in_the_end));
     }
 
     /// The process may end with the last destructor. So this waits only if a survivor's is still to come.

@@ -291,12 +291,14 @@ TEST_P(LockConformance, reports_through_an_error_code_instead_of_throwing) {
 }
 
 TEST_P(LockConformance, tries_once_when_the_wait_is_computed_from_a_deadline_that_has_passed) {
-    const auto guard = a_.lock("k", {.wait_timeout = -5ms});
+    EXPECT_TRUE(a_.lock("free", {.wait_timeout = -5ms}).held());
+    // On all servers, which an acquire may not reach. A try that wins some of them is repeated.
+    world_->command({"SET", "lock:k", "stranger", "EX", "600"});
     try {
         static_cast<void>(b_.lock("k", {.wait_timeout = std::chrono::hours::min()}));
         ADD_FAILURE() << "granted twice";
     } catch (const LockAcquisitionFailed& refusal) {
-        EXPECT_LE(refusal.attempts(), 2U);  // of several servers, one may not have the key yet
+        EXPECT_EQ(refusal.attempts(), 1U);
     }
 }
 

@@ -13,8 +13,7 @@ INSTANTIATE_TEST_SUITE_P(On, Durations, ::testing::ValuesIn(joined(all_forms, bo
 // redis/redis-py#4279
 TEST_P(Durations, refresh_without_a_time_to_live_is_refused_and_changes_nothing) {
     Client locks = client();
-    LockToken token = locks.acquire("k", {.ttl = 10s});
-    ASSERT_TRUE(servers_.all_get());
+    LockToken token = acquire_everywhere(locks, "k", {.ttl = 10s});
     const milliseconds before = servers_.ttl_left();
     for (const TimeSpan ttl : {TimeSpan{0ms}, TimeSpan{-5s}, TimeSpan{999us}}) {
         EXPECT_THROW(locks.refresh(token, ttl), std::invalid_argument);

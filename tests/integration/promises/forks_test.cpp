@@ -85,9 +85,15 @@ TEST_P(ForkedChild, that_only_leaves_its_scope_sends_nothing_and_keeps_no_connec
     locks->start_job("job", lasting);
     ASSERT_TRUE(servers_.all_get("k") && servers_.all_get("job"));
     ASSERT_GE(connections(), servers_.size());
-    const LockOptions without_script{.ttl = lasting.ttl, .limit = 1};
-    locks->acquire("probe", without_script);  // the first such lock of a client does send one
-    ASSERT_TRUE(servers_.all_get("probe"));
+    // An acquire may miss a server. The next try takes a new key, since a release is a script.
+    std::size_t tries = 0;
+    const auto plain_set_reaches_all = [&] {
+        const std::string key = numbered(tries++);
+        locks->acquire(key, {.ttl = lasting.ttl, .limit = 1});
+        return servers_.all_get(key, 200ms);
+    };
+    // The first such lock of a client does send a script.
+    ASSERT_TRUE(poll_until(plain_set_reaches_all, in_the_end));
     let_claims_count();  // the parent sends scripts for that
     const std::size_t before = scripts();
     EXPECT_TRUE(runtime_->holds_in_child([&] {
@@ -96,8 +102,7 @@ TEST_P(ForkedChild, that_only_leaves_its_scope_sends_nothing_and_keeps_no_connec
         return connections() == 0;
     }));
     // The parent's next command is behind all that the child may have sent on the same connections.
-    locks->acquire("behind", without_script);
-    ASSERT_TRUE(servers_.all_get("behind"));
+    ASSERT_TRUE(poll_until(plain_set_reaches_all, in_the_end));
     EXPECT_EQ(scripts(), before);
     EXPECT_EQ(servers_.copies("k") + servers_.copies("job"), 2 * servers_.size());
     EXPECT_TRUE(guard->held());

@@ -63,6 +63,7 @@ TEST_P(LastEvent, is_a_loss_if_the_release_is_the_first_to_miss_the_key) {
     {
         Guard guard = locks_->lock("k", lasting);
         ASSERT_TRUE(servers_.all_get());
+        let_claims_count();  // or the refresh that confirms a claim would miss the key first
         servers_.command({"DEL", "lock:k"});
         EXPECT_FALSE(guard.release());
     }

@@ -58,8 +58,8 @@ TEST_P(Outcomes, a_client_is_not_refused_by_its_own_lost_reply) {
 TEST_P(Outcomes, a_release_that_failed_can_be_repeated) {
     Client locks = relayed_client(observed());
     Guard guard = locks.lock("k", {.ttl = 60s});
-    LockToken token = locks.acquire("by-hand", {.ttl = 60s});
-    ASSERT_TRUE(servers_.all_get("k") && servers_.all_get("by-hand"));
+    LockToken token = acquire_everywhere(locks, "by-hand", {.ttl = 60s});
+    ASSERT_TRUE(servers_.all_get("k"));
     {
         const auto trouble = servers_.suffer(refuse_connections);
         EXPECT_THROW(guard.release(), ConnectionError);
@@ -75,8 +75,7 @@ TEST_P(Outcomes, a_release_that_failed_can_be_repeated) {
 
 TEST_P(Outcomes, of_refresh_and_release_keep_what_is_certain_and_can_be_tried_again) {
     Client locks = relayed_client({.operation_timeout = 500ms});
-    LockToken token = locks.acquire("k", {.ttl = 30s, .wait_timeout = 10s});
-    ASSERT_TRUE(servers_.all_get());
+    LockToken token = acquire_everywhere(locks, "k", {.ttl = 30s});
     const TimePoint valid_until = token.valid_until();
     const auto lose_a_reply = [&] { servers_.each_relay([](Relay& relay) { relay.drop_replies(1); }); };
     std::error_code error;

@@ -88,9 +88,11 @@ class Servers {
         return sum([](const Bench& each) { return each.server.command({"DBSIZE"}).integer(); });
     }
 
-    /// Whether the key comes to all servers. An acquire returns when a quorum has it.
-    [[nodiscard]] bool all_get(const std::string& key = "k") const {
-        return poll_until([&] { return copies(key) == size(); }, std::chrono::seconds{10} + slack);
+    /// Whether the key comes to all servers in time. An acquire returns when a quorum has it, and a guard then claims
+    /// the other servers. A bare token does not: see `Stage::acquire_everywhere`.
+    [[nodiscard]] bool all_get(const std::string& key = "k",
+                               const Patience& time = std::chrono::seconds{10} + slack) const {
+        return poll_until([&] { return copies(key) == size(); }, time);
     }
     /// Whether the key is gone from all servers in time.
     [[nodiscard]] bool all_lose(const std::string& key, const Patience& time) const {
