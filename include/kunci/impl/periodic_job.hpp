@@ -79,11 +79,14 @@ class PeriodicJob {
     /// If so many have had the lock without a record, other work keeps it busy, and tries could fail for ever. Two may
     /// be a long run, and the next run in the moment before it writes its record.
     static constexpr int holders_before_queueing = 3;
+    /// A waiter cannot see that another process has begun the run. So it leaves the queue this often to read the record.
+    static constexpr Duration time_in_queue = std::chrono::seconds{1};
 
     /// What has happened since this thread has last seen or written a record.
     struct Overdue {
         Duration pause{0};  // before the next read of the record
         bool was_refused = false;
+        bool has_queued = false;
         int holders = 0;
         std::string last_holder = {};  // its digest
     };
@@ -93,13 +96,33 @@ class PeriodicJob {
         while (true) {
             sleep_until_due();
             if (options_.cancel.stop_requested()) return std::nullopt;
-            if (overdue_.was_refused) note_holder();
-            if (overdue_.holders >= holders_before_queueing) return locks_.lock(key_, options_);
-            if (auto guard = locks_.lock_if_free(key_, options_, IfHeld::return_empty)) return guard;
-            if (!std::exchange(overdue_.was_refused, true)) overdue_.pause = first_pause();
+            if (overdue_.was_refused && !is_kept_busy()) note_holder();
+            if (auto guard = is_kept_busy() ? wait_in_queue() : try_lock()) return guard;
         }
     } catch (const WaitCancelled&) {
         return std::nullopt;
+    }
+
+    [[nodiscard]] bool is_kept_busy() const { return overdue_.holders >= holders_before_queueing; }
+
+    /// Outlasts an outage, and throws an `Error` that waiting cannot cure.
+    [[nodiscard]] std::optional<LockGuard> try_lock() {
+        std::optional<LockGuard> guard = locks_.lock_if_free(key_, options_, IfHeld::return_empty);
+        if (!guard && !std::exchange(overdue_.was_refused, true)) overdue_.pause = first_pause();
+        return guard;
+    }
+
+    /// After a failure, `try_lock` comes next, because it knows whether the failure will pass.
+    [[nodiscard]] std::optional<LockGuard> wait_in_queue() {
+        // At the back of the queue again, this thread might never get its turn.
+        if (std::exchange(overdue_.has_queued, true)) locks_.engine_->give_first_position(key_);
+        overdue_.pause = Duration::zero();
+        LockOptions options = options_;
+        options.wait_timeout = (std::max)(time_in_queue, locks_.engine_->operation_timeout());
+        std::error_code error;
+        std::optional<LockGuard> guard = locks_.try_lock(key_, options, error);
+        if (error) overdue_ = {.pause = first_pause()};
+        return guard;
     }
 
     /// Also returns when the job is cancelled.

@@ -113,6 +113,24 @@ TEST_F(PeriodicJobs, get_their_turn_at_a_lock_that_other_work_keeps_busy) {
     EXPECT_TRUE(runs_reach(5));
 }
 
+TEST_F(PeriodicJobs, get_their_turn_though_each_holder_keeps_the_lock_longer_than_they_stay_in_the_queue) {
+    const RedisServer server;
+    std::vector<std::jthread> workers(3);
+    for (std::jthread& each : workers) {
+        each = std::jthread{[&](const std::stop_token& stop) {
+            Locks locks = client(server);
+            while (!stop.stop_requested()) {
+                const auto guard = locks.lock("job", {.wait_timeout = 60s});
+                static_cast<void>(poll_until([&] { return runs() > 0; }, 1200ms));
+            }
+        }};
+    }
+    Locks locks = client(server, {.operation_timeout = 1s});
+    ASSERT_TRUE(poll_until([&] { return locks.holders("job").waiters == 2U; }, 20s));
+    const auto only = instance(locks, 1s);
+    EXPECT_TRUE(runs_reach(1));
+}
+
 TEST_F(PeriodicJobs, are_not_repeated_when_an_instance_is_cut_off_in_its_run) {
     const RedisServer server;
     Relay relay{server.port()};

@@ -179,9 +179,25 @@ TEST_F(RunEvery, waits_for_a_lock_that_other_work_keeps_busy) {
         if (holder == 0) start(bench_.locks);
         pass(1s);
     }
-    EXPECT_EQ(bench_.observer.count(Event::Kind::waiting), 1U);
+    EXPECT_GE(bench_.observer.count(Event::Kind::waiting), 1U);
     pass(20s);
     EXPECT_EQ(runs(), Minutes{0});
+}
+
+TEST_F(RunEvery, leaves_the_queue_when_another_instance_has_begun_the_run) {
+    for (int holder = 0; holder < 5; ++holder) {
+        bench_.server.command(
+            {"SET", "lock:job", std::string(31, 'a') + std::to_string(2 * holder), "EX", "3600"});
+        if (holder == 0) start(bench_.locks);
+        pass(1s);
+    }
+    ASSERT_GE(bench_.observer.count(Event::Kind::waiting), 1U);
+    bench_.server.command({"SET", record, std::string(32, 'b'), "EX", "3600"});
+    pass(5s);
+    bench_.server.clear_commands();
+    pass(10min);
+    EXPECT_EQ(bench_.server.command_count(), 10U);
+    EXPECT_EQ(runs(), Minutes{});
 }
 
 TEST_F(RunEvery, stops_a_run_that_has_lost_its_lock_and_does_not_repeat_it) {
