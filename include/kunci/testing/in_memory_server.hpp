@@ -38,11 +38,8 @@ class SharedModel {
     Outcome execute(const Command& command, Deadline deadline) {
         const std::lock_guard lock{mutex_};
         const TimePoint now = clock_.now();
-        if (now >= deadline) {
-            return Fault::not_sent(Errc::unreachable,
-                                   "in-memory server: the deadline had passed already on the server's clock "
-                                   "(if that is a ManualClock, give it to the client too)");
-        }
+        if (has_passed(deadline, now))
+            return Fault::not_sent(Errc::unreachable, "in-memory server: the deadline had passed already");
         std::vector<std::string> arguments;
         for (std::size_t i = 0; i < command.size(); ++i) arguments.emplace_back(command[i]);
         log_.push_back(std::move(arguments));
@@ -69,6 +66,14 @@ class SharedModel {
     }
 
   private:
+    /// A client in real time may use a server with a `ManualClock`, which is years ahead. So a deadline belongs to the
+    /// nearer of the two clocks.
+    [[nodiscard]] static bool has_passed(Deadline deadline, TimePoint now) {
+        const TimePoint real_now = SteadyClock::now();
+        const bool is_in_real_time = real_now < now && deadline < real_now + (now - real_now) / 2;
+        return deadline <= (is_in_real_time ? real_now : now);
+    }
+
     /// Returns 40 random hexadecimal digits, as Redis generates at each start.
     [[nodiscard]] static std::string new_run_id() {
         const kunci::detail::RandomToken digits;
@@ -126,8 +131,8 @@ class InMemoryServer {
     /// Creates an empty server whose keys expire in real time. That suits the Asio clients and the callback client,
     /// which take no `ManualClock`.
     InMemoryServer() : InMemoryServer{SystemClock::instance()} {}
-    /// Creates an empty server. `clock` must outlive the server and all its connections. A blocking client needs the
-    /// same clock, since the server compares the client's deadlines with it.
+    /// Creates an empty server. `clock` must outlive the server and all its connections. For a client without that
+    /// clock, it only makes keys expire.
     explicit InMemoryServer(Clock& clock) : model_{std::make_shared<detail::SharedModel>(clock)} {}
 
     /// Returns a new connection to this server.

@@ -2,10 +2,9 @@
 #include <kunci/kunci.hpp>
 #include <kunci/testing.hpp>
 
-#include "support/mentions.hpp"
-#include "support/thrown_by.hpp"
-
 #include <gtest/gtest.h>
+
+#include <chrono>
 
 namespace kunci::test {
 namespace {
@@ -18,13 +17,21 @@ TEST(TwoClocks, let_a_client_with_a_manual_clock_use_a_server_in_real_time) {
     EXPECT_FALSE(locks.try_acquire("k"));
 }
 
-TEST(TwoClocks, are_named_in_the_error_if_only_the_server_has_the_manual_clock) {
+TEST(TwoClocks, let_a_client_in_real_time_use_a_server_whose_keys_expire_by_a_manual_clock) {
     testing::ManualClock clock;
     const testing::InMemoryServer server{clock};
     DistributedLock locks{server.connect()};
-    const auto error = thrown_by<Error>([&] { return locks.try_acquire("k"); });
-    EXPECT_EQ(error.code(), Errc::unreachable);
-    EXPECT_TRUE(mentions(error.what(), "ManualClock, give it to the client too"));
+    EXPECT_TRUE(locks.try_acquire("k", {.ttl = std::chrono::hours{1}}));
+    EXPECT_FALSE(locks.try_acquire("k"));
+    clock.advance(std::chrono::hours{2});
+    EXPECT_TRUE(locks.try_acquire("k"));
+}
+
+TEST(TwoClocks, each_let_a_deadline_pass) {
+    testing::ManualClock clock;
+    testing::InMemoryConnection connection = testing::InMemoryServer{clock}.connect();
+    EXPECT_FALSE(connection.execute(Command{"PING"}, clock.now()).has_reply());
+    EXPECT_FALSE(connection.execute(Command{"PING"}, SteadyClock::now()).has_reply());
 }
 
 }  // namespace
