@@ -120,7 +120,7 @@ class BatchMutex {
     enum class WaitEnd { entered, refused_by_server, timed_out };
 
     /// Enough for a slow answer, and little beside the limit of a wait. The client adds time for a far server.
-    static constexpr std::chrono::milliseconds longest_last_try{250};
+    static constexpr std::chrono::milliseconds last_try_limit{250};
 
     /// The last copy releases the lock, and so must not end while `mutex_` is locked.
     using Tenure = std::shared_ptr<const LockGuard>;
@@ -202,8 +202,7 @@ class BatchMutex {
         detail::WaitingThread thread{clock_, key_, options_.cancel};
         const WaitEnd end = wait_in_line(thread, wait, if_held);
         // If another thread has waited for the server, only a try tells whether the lock is busy or the server is down.
-        if (end == WaitEnd::timed_out)
-            return try_alone((std::min)(wait, TimeSpan{longest_last_try}), if_held);
+        if (end == WaitEnd::timed_out) return try_alone(last_try_limit, if_held);
         return end == WaitEnd::entered;
     }
 

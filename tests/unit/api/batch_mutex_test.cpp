@@ -251,7 +251,7 @@ TEST_F(BatchMutex, ends_a_timed_wait_near_its_limit_if_the_server_hangs) {
     ASSERT_TRUE(bench_.clock.await_waiters("k", 1));
     auto behind = start_thread([&] { return mutex.try_lock_for(200ms); });
     ASSERT_TRUE(bench_.clock.await_waiters("k", 2));
-    EXPECT_TRUE(bench_.clock.advance_in_steps(400ms));
+    EXPECT_TRUE(bench_.clock.advance_in_steps(450ms));
     EXPECT_EQ(behind.wait_for(20s), std::future_status::ready);
     ASSERT_TRUE(bench_.clock.advance_in_steps(3s));
     EXPECT_THROW(behind.get(), ConnectionError);

@@ -141,8 +141,10 @@ class ClientState {
     }
 
     /// The least `StepResult::estimate` of the last wait for a holder. It tells far servers from silent servers. A single
-    /// step would not do, because that step may have met a stall.
+    /// step may have met a stall, so a try counts only if nothing else is known. That is needed if all waits are shorter
+    /// than a round trip.
     [[nodiscard]] Duration step_estimate() const { return step_estimate_.load(std::memory_order_relaxed); }
+    [[nodiscard]] bool has_step_estimate() const { return step_estimate() != Duration::zero(); }
     void note_step_estimate(Duration estimate) { step_estimate_.store(estimate, std::memory_order_relaxed); }
 
     /// Call before `learn_from`, if the wait has had a position in the queue. See `LeaseTerms::lacks_messages`.
