@@ -67,7 +67,7 @@ void expect_to_clear_a_host(const std::string& urls) {
     const SelectedLocks selected = admin.select({.label_prefix = "web-1:"});
     EXPECT_EQ(selected.locks.size(), 451U);
     EXPECT_EQ(count_broken(admin.break_locks(selected.locks, {.notice = 100ms})), 451);
-    EXPECT_EQ(names_in(admin), (Names{"job:x", "readers"}));
+    EXPECT_EQ(without_repeats(names_in(admin)), (Names{"job:x", "readers"}));
     EXPECT_FALSE(locks->refresh(dead_reader, 1h));
     EXPECT_TRUE(locks->refresh(live_reader, 1h) && locks->refresh(neighbour, 1h));
 }

@@ -34,6 +34,12 @@ inline Names names_in(const LockAdmin& admin, ListOptions options = {}) {
     return names;
 }
 
+/// After many keys were deleted, the server shrinks its table at some moment. A SCAN that is under way then repeats keys.
+inline Names without_repeats(const Names& names) {
+    const std::set<std::string> distinct{names.begin(), names.end()};
+    return {distinct.begin(), distinct.end()};
+}
+
 /// Writes the keys `stem` 1 to `count`, each with a token. Returns their names as locks.
 inline Names fill(const RedisServer& server, const std::string& stem, int count) {
     server.command({"EVAL",

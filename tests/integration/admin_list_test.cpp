@@ -266,7 +266,9 @@ TEST(AdminList, does_not_take_the_expired_keys_that_it_deletes_for_a_flush) {
     }
     ASSERT_TRUE(gone(servers[2], "lock:old500", 10s));
     const LockAdmin admin{{servers[0].url(), servers[1].url(), servers[2].url()}, unhurried};
-    EXPECT_EQ(names_in(admin, {.page_size = 20}), held);
+    const Names listed = names_in(admin, {.page_size = 20});
+    EXPECT_EQ(without_repeats(listed), held);
+    EXPECT_LT(listed.size(), 2 * held.size()) << "the list has begun anew";
 }
 
 TEST(AdminList, reads_each_lock_of_a_redlock_once) {
