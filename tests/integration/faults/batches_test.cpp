@@ -121,27 +121,30 @@ TEST_F(Batches, give_a_far_server_the_time_to_say_that_the_lock_is_busy) {
     cancel.request_stop();
 }
 
-TEST_F(Batches, get_the_lock_from_a_far_server_though_all_waits_are_shorter_than_a_round_trip) {
+TEST_F(Batches, get_an_answer_from_a_far_server_though_all_waits_are_shorter_than_a_round_trip) {
     const RedisServer server;
+    Locks rival = client(server);
+    const LockToken held = rival.acquire("k", {.ttl = 1h});
     Relay relay{server.port()};
     relay.delay(Relay::Way::to_client, 400ms, 400ms);
     Locks locks = client(relay, {.operation_timeout = 10s});
     ASSERT_TRUE(locks.try_lock("other"));
     BatchMutex mutex{locks, "k"};
-    std::atomic<bool> was_granted = false;
+    std::atomic<bool> has_answer = false;
     std::vector<std::jthread> requests(4);
     for (std::jthread& each : requests) {
         each = std::jthread{[&](const std::stop_token& stop) {
             while (!stop.stop_requested()) {
                 try {
-                    if (std::unique_lock{mutex, 100ms}) was_granted = true;
+                    EXPECT_FALSE(mutex.try_lock_for(100ms));
+                    has_answer = true;
                 } catch (const ConnectionError&) {
                     continue;  // this thread has asked for all, and its limit was too short for the answer
                 }
             }
         }};
     }
-    EXPECT_TRUE(poll_until([&] { return was_granted.load(); }, 40s));
+    EXPECT_TRUE(poll_until([&] { return has_answer.load(); }, 40s));
 }
 
 TEST_F(Batches, do_not_take_a_server_for_far_because_of_one_slow_refusal) {

@@ -162,7 +162,7 @@ class Caller {
         const bool was_in_own_way =
             is_refused && std::exchange(history_.owed_on, {}).meets(nodes) && !yields_to_turn();
         // A line hears of each release, so its callers need not await the earlier ones.
-        const bool follows = is_in_own_way || (was_in_own_way && policy_.once());
+        const bool follows = is_in_own_way || (was_in_own_way && !policy_.waits_for_holder());
         if (is_token_spent() || lease_.tries_in_rounds() || has_token_of_entry())
             take_token(owner_.new_token().view());
         claim_ = Claim::alone;
@@ -172,9 +172,11 @@ class Caller {
         wake_at_ = (std::min)(policy_.ends_at(), saturating_add(now, terms().operation_timeout));
     }
 
-    /// `are_released`: the client's own keys that it has awaited are gone. Only that or a split vote repeats a single try.
+    /// `are_released`: the client's own keys that it has awaited are gone. Without a line, only that or a split vote
+    /// repeats a refused try.
     void end_following(bool are_released) {
-        if (!policy_.once()) return become(State::standing);
+        if (policy_.waits_for_holder()) return become(State::standing);
+        if (!report_.refused()) return try_again(end_of_rest(policy_.retry_interval));
         become(are_released || split_pause_ ? State::resting : State::given_up);
         wake_at_ = saturating_add(ended_at_, split_pause_.value_or(Duration::zero()));
     }
@@ -359,8 +361,6 @@ class Caller {
                policy_.is_unlimited() && owner_.server_has_worked();
     }
     [[nodiscard]] bool is_final(const WaitReport& report) const {
-        const bool was_split = !poll_ && split_pause_;  // then nobody has the lock
-        if (report.refused()) return policy_.ends_at_refusal && !was_split;
         return report.is_permanent() && !outlasts(report);
     }
 
@@ -438,7 +438,7 @@ class Caller {
     [[nodiscard]] bool check_invariants() const {
         KUNCI_ASSERT(!is_in_step() || (attempts_ != 0 && poll_.has_value() == (state_ == State::polling)));
         KUNCI_ASSERT(state_ != State::granted || lease_.try_state() == LeaseTry::granted);
-        KUNCI_ASSERT(!policy_.once() || (claim_ == Claim::alone && !poll_));
+        KUNCI_ASSERT(policy_.waits_for_holder() || (claim_ == Claim::alone && !poll_));
         return true;
     }
 
@@ -453,7 +453,7 @@ class Caller {
     // Invariant: once the wait is over, the state stays. It is `granted` only if the lease is.
     // Invariant: a step belongs to an attempt, and has a `poll_` exactly if it is `polling`.
     State state_ = State::resting;
-    // Invariant: a single try has no line, so it is always `alone` and never polls.
+    // Invariant: a caller that waits for no holder has no line, so it is always `alone` and never polls.
     Claim claim_ = Claim::alone;
     TimePoint wake_at_ = (TimePoint::min)();
     std::size_t attempts_ = 0;

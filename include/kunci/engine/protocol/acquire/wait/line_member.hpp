@@ -24,7 +24,7 @@ struct LineMember {
     /// Whether the end of its caller's step concerns a line.
     [[nodiscard]] bool needs_line() const {
         if (caller.state() == Caller::State::cancelled) return false;
-        return is_in_line() || (!caller.is_over() && !caller.retry_policy().once());
+        return is_in_line() || (!caller.is_over() && caller.retry_policy().waits_for_holder());
     }
     [[nodiscard]] TimePoint deadline() const { return caller.retry_policy().ends_at(); }
 
