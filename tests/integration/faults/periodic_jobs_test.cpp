@@ -42,6 +42,19 @@ class PeriodicJobs : public ::testing::Test {
             }};
     }
 
+    /// Starts three clients that take turns at the job's lock, and call `work` under it.
+    [[nodiscard]] static std::vector<std::jthread> keep_lock_busy(const RedisServer& server,
+                                                                  const std::function<void()>& work) {
+        std::vector<std::jthread> workers(3);
+        for (std::jthread& each : workers) {
+            each = std::jthread{[&server, work](const std::stop_token& stop) {
+                Locks locks = client(server);
+                while (!stop.stop_requested()) locks.with_lock("job", {.wait_timeout = 60s}, work);
+            }};
+        }
+        return workers;
+    }
+
     [[nodiscard]] std::size_t runs() const {
         const std::lock_guard lock{mutex_};
         return runs_.size();
@@ -99,14 +112,7 @@ TEST_F(PeriodicJobs, have_no_instance_in_the_queue_during_a_long_run) {
 
 TEST_F(PeriodicJobs, get_their_turn_at_a_lock_that_other_work_keeps_busy) {
     const RedisServer server;
-    std::vector<std::jthread> workers(3);
-    for (std::jthread& each : workers) {
-        each = std::jthread{[&](const std::stop_token& stop) {
-            Locks locks = client(server);
-            while (!stop.stop_requested())
-                locks.with_lock("job", {.wait_timeout = 60s}, [] { let_pass(5ms); });
-        }};
-    }
+    const auto workers = keep_lock_busy(server, [] { let_pass(5ms); });
     Locks locks = client(server);
     ASSERT_TRUE(poll_until([&] { return locks.holders("job").waiters == 2U; }, 20s));
     const auto only = instance(locks, 100ms);
@@ -115,16 +121,7 @@ TEST_F(PeriodicJobs, get_their_turn_at_a_lock_that_other_work_keeps_busy) {
 
 TEST_F(PeriodicJobs, get_their_turn_though_each_holder_keeps_the_lock_longer_than_they_stay_in_the_queue) {
     const RedisServer server;
-    std::vector<std::jthread> workers(3);
-    for (std::jthread& each : workers) {
-        each = std::jthread{[&](const std::stop_token& stop) {
-            Locks locks = client(server);
-            while (!stop.stop_requested()) {
-                const auto guard = locks.lock("job", {.wait_timeout = 60s});
-                static_cast<void>(poll_until([&] { return runs() > 0; }, 1200ms));
-            }
-        }};
-    }
+    const auto workers = keep_lock_busy(server, [&] { poll_until([&] { return runs() > 0; }, 1200ms); });
     Locks locks = client(server, {.operation_timeout = 1s});
     ASSERT_TRUE(poll_until([&] { return locks.holders("job").waiters == 2U; }, 20s));
     const auto only = instance(locks, 1s);

@@ -55,6 +55,16 @@ class RunEvery : public ::testing::Test {
         ASSERT_TRUE(bench_.clock.await_waiters("job", instances_.size()));
     }
 
+    /// Starts an instance while other work has the job's lock, with a new holder in each second.
+    void start_behind_five_holders(std::chrono::seconds ttl) {
+        for (int holder = 0; holder < 5; ++holder) {
+            const std::string token = std::string(31, 'a') + std::to_string(2 * holder);
+            bench_.server.command({"SET", "lock:job", token, "EX", std::to_string(ttl.count())});
+            if (holder == 0) start(bench_.locks);
+            pass(1s);
+        }
+    }
+
     void note_run() {
         const std::lock_guard lock{mutex_};
         runs_.push_back(std::chrono::floor<std::chrono::minutes>(bench_.clock.now() - begin_).count());
@@ -173,24 +183,14 @@ TEST_F(RunEvery, goes_back_to_its_record_if_another_instance_has_been_quicker) {
 }
 
 TEST_F(RunEvery, waits_for_a_lock_that_other_work_keeps_busy) {
-    for (int holder = 0; holder < 5; ++holder) {
-        bench_.server.command(
-            {"SET", "lock:job", std::string(31, 'a') + std::to_string(2 * holder), "EX", "9"});
-        if (holder == 0) start(bench_.locks);
-        pass(1s);
-    }
+    start_behind_five_holders(9s);
     EXPECT_GE(bench_.observer.count(Event::Kind::waiting), 1U);
     pass(20s);
     EXPECT_EQ(runs(), Minutes{0});
 }
 
 TEST_F(RunEvery, leaves_the_queue_when_another_instance_has_begun_the_run) {
-    for (int holder = 0; holder < 5; ++holder) {
-        bench_.server.command(
-            {"SET", "lock:job", std::string(31, 'a') + std::to_string(2 * holder), "EX", "3600"});
-        if (holder == 0) start(bench_.locks);
-        pass(1s);
-    }
+    start_behind_five_holders(3600s);
     ASSERT_GE(bench_.observer.count(Event::Kind::waiting), 1U);
     bench_.server.command({"SET", record, std::string(32, 'b'), "EX", "3600"});
     pass(5s);
