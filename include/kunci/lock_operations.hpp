@@ -330,11 +330,11 @@ class LockOperations {
     ///
     /// Throws an `Error` if the server, or a quorum, does not answer within `ClientOptions::operation_timeout`. It
     /// needs scripts. For an ordinary lock, the rights of such a lock are enough.
-    [[nodiscard]] LockHolders holders(std::string_view key) { return *engine_->holders(key, nullptr); }
+    [[nodiscard]] LockHolders holders(std::string_view key) { return *engine_->holders(key, {}, nullptr); }
 
     /// Like `holders()`, but on failure sets `error` and returns `std::nullopt`.
     [[nodiscard]] std::optional<LockHolders> holders(std::string_view key, std::error_code& error) {
-        return engine_->holders(key, &error);
+        return engine_->holders(key, {}, &error);
     }
 
     /// Throws `std::invalid_argument` if `key` or an option is invalid for this client, as a `limit` is for a `Redlock`.

@@ -139,7 +139,7 @@ class PeriodicJob {
     /// Backs off while one holder keeps the lock, as a run does that takes longer than the period. A server without
     /// scripts shows neither holders nor the record, so there each holder may be a run.
     void note_holder() {
-        const std::optional<std::string> holder = locks_.engine_->digest_of_holder(key_);
+        const std::optional<std::string> holder = locks_.engine_->digest_of_holder(key_, options_.cancel);
         if (!holder || (!holder->empty() && *holder == overdue_.last_holder)) return back_off();
         ++overdue_.holders;
         overdue_.pause = first_pause();
@@ -177,7 +177,7 @@ class PeriodicJob {
     /// job's lock then reports the failure, and knows whether it will pass.
     [[nodiscard]] std::optional<Duration> read_time_left() const {
         std::error_code error;
-        const std::optional<LockHolders> record = locks_.holders(record_, error);
+        const std::optional<LockHolders> record = locks_.engine_->holders(record_, options_.cancel, &error);
         if (!record || record->list.empty()) return std::nullopt;
         return sleep_for_record(record->list.front().time_left);
     }

@@ -144,6 +144,31 @@ TEST_F(PeriodicJobs, are_not_repeated_when_an_instance_is_cut_off_in_its_run) {
     expect_a_period_for_each_run(1500ms);
 }
 
+TEST_F(PeriodicJobs, do_not_await_a_hanging_server_once_they_are_cancelled) {
+    const RedisServer server;
+    Relay relay{server.port()};
+    Locks locks = client(relay, {.operation_timeout = 60s});
+    warm_up(locks);
+    relay.hold(Relay::Way::to_client);
+    const std::size_t requests = relay.requests();
+    auto only = instance(locks, 1h);
+    ASSERT_TRUE(poll_until([&] { return relay.requests() > requests; }, 20s));
+    only.request_stop();
+    EXPECT_LT(time_of([&] { only.join(); }), 30s);
+}
+
+TEST_F(PeriodicJobs, do_not_await_a_hanging_quorum_once_they_are_cancelled) {
+    const hand_off::ThreeNodes nodes;
+    auto locks = nodes.client(nodes.urls(), {.operation_timeout = 60s});
+    nodes[1].pause();
+    nodes[2].pause();
+    const std::size_t scripts = nodes[0].executed("evalsha");
+    auto only = instance(locks, 1h);
+    ASSERT_TRUE(poll_until([&] { return nodes[0].executed("evalsha") > scripts; }, 20s));
+    only.request_stop();
+    EXPECT_LT(time_of([&] { only.join(); }), 30s);
+}
+
 TEST_F(PeriodicJobs, go_on_after_lost_replies_and_a_full_server) {
     const RedisServer server;
     Relay relay{server.port()};

@@ -139,11 +139,14 @@ class Engine {
     [[nodiscard]] virtual bool release(const LockToken& token, std::error_code* error) = 0;
     [[nodiscard]] virtual bool refresh(LockToken& token, TimeSpan ttl, std::error_code* error) = 0;
     [[nodiscard]] virtual bool refresh(const LockToken& token, TimeSpan ttl, std::error_code* error) = 0;
+    /// A stop request on `stop` makes the read fail at once.
     [[nodiscard]] virtual std::optional<LockHolders> holders(std::string_view key,
+                                                             const std::stop_token& stop,
                                                              std::error_code* error) = 0;
     /// Returns a text that stays the same for as long as one holder keeps the lock. It is empty if no holder is found.
-    /// Returns nothing if the holders cannot be read.
-    [[nodiscard]] virtual std::optional<std::string> digest_of_holder(std::string_view key) = 0;
+    /// Returns nothing if the holders cannot be read, or after a stop request on `stop`.
+    [[nodiscard]] virtual std::optional<std::string> digest_of_holder(std::string_view key,
+                                                                      const std::stop_token& stop) = 0;
 
     /// Makes the next wait for `key` start at the front of its queue. For a caller that has not used its turn.
     virtual void give_first_position(std::string_view key) = 0;

@@ -24,7 +24,11 @@ class HoldersRead {
                  saturating_add(client.clock.now(), client.options.operation_timeout)} {}
 
     [[nodiscard]] std::optional<TimePoint> advance() {
-        if (pump_.drive(query_)) return query_.wake_at();
+        if (pump_.stop_requested()) {
+            pump_.conclude(query_);
+        } else if (pump_.drive(query_)) {
+            return query_.wake_at();
+        }
         holders = query_.answer();
         if (!holders) result.failure = query_.failure(client_.address_of());
         if (holders && !holders->list.empty()) client_.state.note_working();

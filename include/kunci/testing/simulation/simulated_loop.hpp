@@ -78,7 +78,8 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
         return refresh(copy, ttl, error);
     }
 
-    std::optional<LockHolders> holders(std::string_view key, std::error_code* error) override {
+    std::optional<LockHolders> holders(std::string_view key, const std::stop_token& /*stop*/,
+                                       std::error_code* error) override {
         engine_->validate(key, {});
         const auto call = std::make_shared<Call>(error);
         engine_->holders(call, key);
@@ -93,7 +94,10 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
                                                           IfHeld if_held) override {
         return lock(key, options, if_held, nullptr);
     }
-    std::optional<std::string> digest_of_holder(std::string_view /*key*/) override { return std::nullopt; }
+    std::optional<std::string> digest_of_holder(std::string_view /*key*/,
+                                                const std::stop_token& /*stop*/) override {
+        return std::nullopt;
+    }
 
     void report_deadlock(const LockKey& key, std::error_code* error) override {
         const protocol::Failure failure = protocol::failure_of_deadlock(key.view());
