@@ -166,6 +166,27 @@ TEST_F(Batches, do_not_take_a_server_for_far_because_of_one_slow_refusal) {
     cancel.request_stop();
 }
 
+TEST_F(Batches, do_not_take_a_server_for_far_because_of_a_slow_first_grant) {
+    const RedisServer server;
+    Relay relay{server.port()};
+    Locks rival = client(server);
+    const LockToken held = rival.acquire("k", {.ttl = 1h});
+    Locks locks = client(relay, {.operation_timeout = 30s});
+    relay.delay(Relay::Way::to_client, 2s, 2s);
+    const LockToken slow = locks.acquire("slow", {.ttl = 1h});
+    relay.heal();
+    const LockToken quick = locks.acquire("quick", {.ttl = 1h});
+    // The same delay now looks like a server that hangs.
+    relay.delay(Relay::Way::to_client, 2s, 2s);
+    const std::size_t requests = relay.requests();
+    std::stop_source cancel;
+    BatchMutex mutex{locks, "k", {.cancel = cancel.get_token()}};
+    const std::jthread patient{[&] { EXPECT_THROW(mutex.lock(), WaitCancelled); }};
+    EXPECT_TRUE(poll_until([&] { return relay.requests() > requests; }, 20s));
+    EXPECT_THROW(static_cast<void>(mutex.try_lock_for(200ms)), ConnectionError) << repeat_if_stalled(400ms);
+    cancel.request_stop();
+}
+
 TEST_F(Batches, let_threads_take_two_mutexes_by_a_scoped_lock) {
     const RedisServer server;
     Locks locks = client(server);

@@ -64,6 +64,9 @@ class PlainAcquire {
                std::string_view{outcome.reply().text()} == "OK" && now < valid_until_;
     }
 
+    /// REQUIRES: the lock is granted.
+    [[nodiscard]] Duration round_trip() const { return granted_at_ - sent_at(); }
+
     /// What a `LockToken` knows. REQUIRES: the lock is granted.
     [[nodiscard]] kunci::detail::KnownToken known_token() const {
         KUNCI_ASSERT(granted_at_ < valid_until_);

@@ -91,8 +91,7 @@ class Acquire final : protocol::Caller::Owner {
         if (!machines_ && !pump_.has_requests() && has_caller_ &&
             shortcut_->is_granted_by(outcome_.get(), now())) [[likely]] {
             client_.state.note_working();
-            if (!client_.state.has_step_estimate()) [[unlikely]]
-                note_estimate_of_shortcut();
+            client_.state.lower_step_estimate(protocol::wait::StepTime::estimate(shortcut_->round_trip()));
             return std::nullopt;
         }
         return go_on();
@@ -196,10 +195,6 @@ class Acquire final : protocol::Caller::Owner {
         pump_.send_single(
             {0, plain.command(), now, plain.deadline(), plain.may_be_recalled() ? &recall : nullptr},
             outcome_);
-    }
-
-    [[gnu::noinline]] void note_estimate_of_shortcut() const {
-        client_.state.note_step_estimate(protocol::wait::StepTime::estimate(now() - shortcut_->sent_at()));
     }
 
     /// Makes the machines, as if they had sent the command of the shortcut.
@@ -311,7 +306,7 @@ class Acquire final : protocol::Caller::Owner {
     void note_step_estimate(Machines& m) const {
         const protocol::StepResult step = m.caller.last_step();
         if (step.found == protocol::LeaseTry::failed) return;
-        if (!policy_.waits_for_holder() && client_.state.has_step_estimate()) return;
+        if (!policy_.waits_for_holder()) return client_.state.lower_step_estimate(step.estimate);
         m.shortest_step = (std::min)(m.shortest_step, step.estimate);
         client_.state.note_step_estimate(m.shortest_step);
     }

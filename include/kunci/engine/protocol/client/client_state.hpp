@@ -140,12 +140,16 @@ class ClientState {
         if (!has_worked()) has_worked_.store(true, std::memory_order_relaxed);
     }
 
-    /// The least `StepResult::estimate` of the last wait for a holder. It tells far servers from silent servers. A single
-    /// step may have met a stall, so a try counts only if nothing else is known. That is needed if all waits are shorter
-    /// than a round trip.
+    /// The least `StepResult::estimate` since the last wait for a holder began, or zero before the first answer. It tells
+    /// far servers from silent servers.
     [[nodiscard]] Duration step_estimate() const { return step_estimate_.load(std::memory_order_relaxed); }
-    [[nodiscard]] bool has_step_estimate() const { return step_estimate() != Duration::zero(); }
     void note_step_estimate(Duration estimate) { step_estimate_.store(estimate, std::memory_order_relaxed); }
+    /// For an acquire of one step. That step may have met a stall, so it never raises a known estimate.
+    void lower_step_estimate(Duration estimate) {
+        const Duration known = step_estimate();
+        if (estimate < known || known == Duration::zero()) [[unlikely]]
+            note_step_estimate(estimate);
+    }
 
     /// Call before `learn_from`, if the wait has had a position in the queue. See `LeaseTerms::lacks_messages`.
     void note_position_in_queue() {
