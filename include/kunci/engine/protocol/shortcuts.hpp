@@ -65,7 +65,10 @@ class PlainAcquire {
     }
 
     /// REQUIRES: the lock is granted.
-    [[nodiscard]] Duration round_trip() const { return granted_at_ - sent_at(); }
+    [[nodiscard]] Duration round_trip() const {
+        KUNCI_ASSERT(granted_at_ < valid_until_);
+        return granted_at_ - sent_at_;
+    }
 
     /// What a `LockToken` knows. REQUIRES: the lock is granted.
     [[nodiscard]] kunci::detail::KnownToken known_token() const {
