@@ -105,29 +105,30 @@ TEST_F(Batches, tell_each_waiter_that_the_server_is_dead) {
     for (auto& each : waits) EXPECT_THROW(each.get(), ConnectionError);
 }
 
-TEST_F(Batches, give_a_far_server_the_time_to_say_that_the_lock_is_busy) {
-    const RedisServer server;
-    Relay relay{server.port()};
-    Locks rival = client(server);
-    const LockToken held = rival.acquire("k", {.ttl = 1h});
-    Locks locks = client(relay);
+/// A rival holds the lock "k". The client under test reaches the server through a relay, which can delay its replies.
+class BatchesBehindRelay : public ::testing::Test {
+  protected:
+    const RedisServer server_;
+    Relay relay_{server_.port()};
+    Locks rival_ = client(server_);
+    const LockToken held_ = rival_.acquire("k", {.ttl = 1h});
+};
+
+TEST_F(BatchesBehindRelay, give_a_far_server_the_time_to_say_that_the_lock_is_busy) {
+    Locks locks = client(relay_);
     warm_up(locks);
-    relay.delay(Relay::Way::to_client, 400ms, 400ms);
+    relay_.delay(Relay::Way::to_client, 400ms, 400ms);
     std::stop_source cancel;
     BatchMutex mutex{locks, "k", {.cancel = cancel.get_token()}};
     const std::jthread patient{[&] { EXPECT_THROW(mutex.lock(), WaitCancelled); }};
-    EXPECT_TRUE(poll_until([&] { return rival.holders("k").waiters == 1U; }, 20s));
+    EXPECT_TRUE(poll_until([&] { return rival_.holders("k").waiters == 1U; }, 20s));
     EXPECT_NO_THROW(EXPECT_FALSE(mutex.try_lock_for(50ms))) << repeat_if_stalled(1s);
     cancel.request_stop();
 }
 
-TEST_F(Batches, get_an_answer_from_a_far_server_though_all_waits_are_shorter_than_a_round_trip) {
-    const RedisServer server;
-    Locks rival = client(server);
-    const LockToken held = rival.acquire("k", {.ttl = 1h});
-    Relay relay{server.port()};
-    relay.delay(Relay::Way::to_client, 400ms, 400ms);
-    Locks locks = client(relay, {.operation_timeout = 10s});
+TEST_F(BatchesBehindRelay, get_an_answer_from_a_far_server_though_all_waits_are_shorter_than_a_round_trip) {
+    relay_.delay(Relay::Way::to_client, 400ms, 400ms);
+    Locks locks = client(relay_, {.operation_timeout = 10s});
     ASSERT_TRUE(locks.try_lock("other"));
     BatchMutex mutex{locks, "k"};
     std::atomic<bool> has_answer = false;
@@ -147,42 +148,34 @@ TEST_F(Batches, get_an_answer_from_a_far_server_though_all_waits_are_shorter_tha
     EXPECT_TRUE(poll_until([&] { return has_answer.load(); }, 40s));
 }
 
-TEST_F(Batches, do_not_take_a_server_for_far_because_of_one_slow_refusal) {
-    const RedisServer server;
-    Relay relay{server.port()};
-    Locks rival = client(server);
-    const LockToken held = rival.acquire("k", {.ttl = 1h});
-    Locks locks = client(relay, {.operation_timeout = 30s});
+TEST_F(BatchesBehindRelay, do_not_take_a_server_for_far_because_of_one_slow_refusal) {
+    Locks locks = client(relay_, {.operation_timeout = 30s});
     warm_up(locks);
     std::stop_source cancel;
     BatchMutex mutex{locks, "k", {.cancel = cancel.get_token()}};
     const std::jthread patient{[&] { EXPECT_THROW(mutex.lock(), WaitCancelled); }};
-    EXPECT_TRUE(poll_until([&] { return rival.holders("k").waiters == 1U; }, 20s));
-    const LockToken other = rival.acquire("other", {.ttl = 1h});
-    relay.delay(Relay::Way::to_client, 2s, 2s);
+    EXPECT_TRUE(poll_until([&] { return rival_.holders("k").waiters == 1U; }, 20s));
+    const LockToken other = rival_.acquire("other", {.ttl = 1h});
+    relay_.delay(Relay::Way::to_client, 2s, 2s);
     EXPECT_FALSE(locks.try_lock("other"));
     // The same delay now looks like a server that hangs.
     EXPECT_THROW(static_cast<void>(mutex.try_lock_for(200ms)), ConnectionError) << repeat_if_stalled(1s);
     cancel.request_stop();
 }
 
-TEST_F(Batches, do_not_take_a_server_for_far_because_of_a_slow_first_grant) {
-    const RedisServer server;
-    Relay relay{server.port()};
-    Locks rival = client(server);
-    const LockToken held = rival.acquire("k", {.ttl = 1h});
-    Locks locks = client(relay, {.operation_timeout = 30s});
-    relay.delay(Relay::Way::to_client, 2s, 2s);
+TEST_F(BatchesBehindRelay, do_not_take_a_server_for_far_because_of_a_slow_first_grant) {
+    Locks locks = client(relay_, {.operation_timeout = 30s});
+    relay_.delay(Relay::Way::to_client, 2s, 2s);
     const LockToken slow = locks.acquire("slow", {.ttl = 1h});
-    relay.heal();
+    relay_.heal();
     const LockToken quick = locks.acquire("quick", {.ttl = 1h});
     // The same delay now looks like a server that hangs.
-    relay.delay(Relay::Way::to_client, 2s, 2s);
-    const std::size_t requests = relay.requests();
+    relay_.delay(Relay::Way::to_client, 2s, 2s);
+    const std::size_t requests = relay_.requests();
     std::stop_source cancel;
     BatchMutex mutex{locks, "k", {.cancel = cancel.get_token()}};
     const std::jthread patient{[&] { EXPECT_THROW(mutex.lock(), WaitCancelled); }};
-    EXPECT_TRUE(poll_until([&] { return relay.requests() > requests; }, 20s));
+    EXPECT_TRUE(poll_until([&] { return relay_.requests() > requests; }, 20s));
     EXPECT_THROW(static_cast<void>(mutex.try_lock_for(200ms)), ConnectionError) << repeat_if_stalled(400ms);
     cancel.request_stop();
 }
