@@ -320,7 +320,18 @@ TEST(AdminOfSentinel, lists_and_breaks_and_searches_a_new_master_from_its_start)
     for (std::size_t i = 0; i < 3; ++i)
         ASSERT_TRUE(poll_until([&] { return group.server(i).cli({"DBSIZE"}) == "300"; }, 20s));
     group.start_failover();
-    ASSERT_TRUE(poll_until([&] { return names_in(admin, {.cursor = first.next}) == locks; }, 60s));
+    bool was_cut_off = false;
+    const auto begins_anew = [&] {
+        try {
+            return names_in(admin, {.cursor = first.next}) == locks;
+        } catch (const Error& error) {
+            // The switch fails the page that is in flight, and no other.
+            if (std::exchange(was_cut_off, true)) throw;
+            EXPECT_TRUE(mentions(error.what(), "no longer the master"));
+            return false;
+        }
+    };
+    ASSERT_TRUE(poll_until(begins_anew, 60s));
     EXPECT_NE(group.master().port(), old_master);
 }
 
