@@ -51,25 +51,36 @@ inline void warm_up(Locks& locks) {
         std::chrono::seconds{10});
 }
 
-/// A lock that all servers have. `server_of` gives the `RedisServer` of an element of `servers`.
+inline bool has_key_of(const RedisServer& server, const LockToken& token) {
+    return server.command({"EXISTS", token.key()}).integer() == 1;
+}
+
+/// Releases a lock, and waits until no server has its key: a release ends with its quorum. `locks` is any client with
+/// the blocking calls. `server_of` gives the `RedisServer` of an element of `servers`.
+template <typename Client, typename Servers, typename Projection = std::identity>
+void release_everywhere(Client& locks, LockToken token, const Servers& servers, Projection server_of = {}) {
+    const Bound patience = std::chrono::seconds{10} + slack;
+    const auto has_it = [&](const RedisServer& each) { return has_key_of(each, token); };
+    std::error_code error;
+    poll_until([&] { return locks.release(token, error) || !error; }, patience);
+    if (!poll_until([&] { return std::ranges::none_of(servers, has_it, server_of); }, patience))
+        throw std::runtime_error("a server keeps " + std::string{token.key()});
+}
+
+/// A lock that all servers have. `locks` and `server_of` are as for `release_everywhere`.
 ///
 /// An acquire ends with its quorum, and drops the commands that it has not sent by then. So it may miss a server that is
 /// not connected yet, or to which another thread is writing. A minority in trouble can end such a lock.
-template <typename Servers, typename Projection = std::identity>
-LockToken acquire_everywhere(LockOperations& locks, std::string_view name, LockOptions options,
+template <typename Client, typename Servers, typename Projection = std::identity>
+LockToken acquire_everywhere(Client& locks, std::string_view name, LockOptions options,
                              const Servers& servers, Projection server_of = {}) {
     const Bound patience = std::chrono::seconds{10} + slack;
     options.wait_timeout = std::chrono::seconds{10};
     std::optional<LockToken> token;
-    const auto has_it = [&](const RedisServer& each) {
-        return each.command({"EXISTS", token->key()}).integer() == 1;
-    };
+    const auto has_it = [&](const RedisServer& each) { return has_key_of(each, *token); };
     const auto reaches_all = [&] {
-        if (token) {
-            static_cast<void>(locks.release(*token));
-            // A release ends with its quorum too. A key that is still there would pass for that of the next try.
-            poll_until([&] { return std::ranges::none_of(servers, has_it, server_of); }, patience);
-        }
+        // A key that is still there would pass for that of the next try.
+        if (token) release_everywhere(locks, *token, servers, server_of);
         token = locks.acquire(name, options);
         return poll_until([&] { return std::ranges::all_of(servers, has_it, server_of); },
                           std::chrono::milliseconds{200});

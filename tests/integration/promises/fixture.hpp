@@ -2,6 +2,7 @@
 
 #include "clients.hpp"
 #include "servers.hpp"
+#include "support/locks_on_redis.hpp"
 #include "support/mentions.hpp"
 #include "support/recording_observer.hpp"
 #include "support/thrown_by.hpp"
@@ -119,22 +120,13 @@ class Stage : public ::testing::Test {
 
     /// Connects to each server, and lets it learn the script of a release. An observer hears of one tenure or more.
     void warm_up(Client& locks) const {
-        release_everywhere(locks, acquire_everywhere(locks, "warm-up", {}), "warm-up");
+        release_everywhere(locks, acquire_everywhere(locks, "warm-up", {}), servers_.all());
     }
 
-    /// Returns a token whose key is on all servers. An acquire ends with its quorum, and drops the commands that it has
-    /// not sent by then. Only a guard makes up for that, so this function releases and tries again.
+    /// Returns a token whose key is on all servers.
     [[nodiscard]] LockToken acquire_everywhere(Client& locks, const std::string& key,
-                                               LockOptions options) const {
-        options.wait_timeout = 10s;
-        std::optional<LockToken> token;
-        const auto reaches_all = [&] {
-            if (token) release_everywhere(locks, *token, key);
-            token = locks.acquire(key, options);
-            return servers_.all_get(key, 20ms);
-        };
-        if (!poll_until(reaches_all, in_the_end)) throw std::runtime_error("no connection to some server");
-        return *token;
+                                               const LockOptions& options) const {
+        return test::acquire_everywhere(locks, key, options, servers_.all());
     }
 
     /// A key that a Redlock's guard has just claimed counts once the other servers have confirmed the lock. That takes
@@ -160,13 +152,6 @@ class Stage : public ::testing::Test {
     Servers servers_;
     RecordingObserver observer_;
     std::unique_ptr<Runtime> runtime_;
-
-  private:
-    void release_everywhere(Client& locks, LockToken token, const std::string& key) const {
-        std::error_code error;
-        poll_until([&] { return locks.release(token, error) || !error; }, in_the_end);
-        if (!servers_.all_lose(key, in_the_end)) throw std::runtime_error("a server keeps " + key);
-    }
 };
 
 /// A test that runs once for each form.

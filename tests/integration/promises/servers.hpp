@@ -28,6 +28,9 @@ class Servers {
     [[nodiscard]] std::size_t size() const { return benches_.size(); }
     [[nodiscard]] Bench& operator[](std::size_t i) const { return *benches_.at(i); }
 
+    [[nodiscard]] std::vector<std::reference_wrapper<const RedisServer>> all() const {
+        return ask([](const Bench& each) { return std::cref(each.server); });
+    }
     [[nodiscard]] std::vector<std::string> urls() const {
         return ask([](const Bench& each) { return each.server.url(); });
     }
