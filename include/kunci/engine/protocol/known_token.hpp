@@ -4,8 +4,8 @@
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
 #include <kunci/engine/protocol/tenure.hpp>
+#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/errc.hpp>
-#include <kunci/impl/traces.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>

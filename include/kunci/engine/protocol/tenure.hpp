@@ -9,7 +9,7 @@
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/refresh/refresh_plan.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
-#include <kunci/impl/traces.hpp>
+#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

@@ -18,7 +18,7 @@
 #include <kunci/engine/tasks/lines.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/engine/tasks/subscriber.hpp>
-#include <kunci/impl/traces.hpp>
+#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>

@@ -18,7 +18,7 @@
 #include <kunci/engine/tasks/refresher.hpp>
 #include <kunci/engine/tasks/transport/settings_check.hpp>
 #include <kunci/engine/tasks/watched.hpp>
-#include <kunci/impl/traces.hpp>
+#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

@@ -4,7 +4,7 @@
 #include <kunci/engine/protocol/node/exchange.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/impl/traces.hpp>
+#include <kunci/engine/token_state/key_on_nodes.hpp>
 
 #include <cstddef>
 

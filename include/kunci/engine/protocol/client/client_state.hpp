@@ -8,7 +8,7 @@
 #include <kunci/engine/protocol/quorum/queue_node.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
-#include <kunci/impl/traces.hpp>
+#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>

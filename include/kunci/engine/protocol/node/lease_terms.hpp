@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/impl/traces.hpp>
+#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

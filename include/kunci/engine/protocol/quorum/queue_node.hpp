@@ -3,7 +3,7 @@
 #include <kunci/detail/algo.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
-#include <kunci/impl/traces.hpp>
+#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>

@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/engine/protocol/node/requests.hpp>
-#include <kunci/impl/traces.hpp>
+#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

@@ -7,8 +7,8 @@
 #include <kunci/engine/protocol/node/lease_states.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/errc.hpp>
-#include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

@@ -6,7 +6,7 @@
 #include <kunci/engine/protocol/node/lease_states.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/release/release_schedule.hpp>
-#include <kunci/impl/traces.hpp>
+#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/time.hpp>
 

@@ -10,7 +10,7 @@
 #include <kunci/engine/protocol/quorum/silent_nodes.hpp>
 #include <kunci/engine/protocol/release/echo_pace.hpp>
 #include <kunci/engine/protocol/release/release_schedule.hpp>
-#include <kunci/impl/traces.hpp>
+#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/time.hpp>
 

@@ -9,8 +9,8 @@
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/server_identities.hpp>
 #include <kunci/engine/tasks/transport/addresses.hpp>
+#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/errc.hpp>
-#include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
 #include <array>

@@ -11,7 +11,7 @@
 #include <kunci/engine/tasks/transport/server_events.hpp>
 #include <kunci/engine/tasks/transport/settings_check.hpp>
 #include <kunci/engine/tasks/transport/translated_calls.hpp>
-#include <kunci/impl/traces.hpp>
+#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 

@@ -19,8 +19,8 @@
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/quorum/split_votes.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
+#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/errc.hpp>
-#include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
