@@ -3,7 +3,7 @@
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/engine/token_state/key_on_nodes.hpp>
+#include <kunci/engine/token_state/known_token.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/time.hpp>

@@ -76,7 +76,7 @@ class LeaseScript {
 
 /// Whether an unanswered command may still create or extend the key.
 inline bool may_revive(const protocol::Lease& lease) {
-    return !lease.traces().in_doubt.empty();
+    return !lease.key_on_nodes().in_doubt.empty();
 }
 
 /// A command as one line, for comparison.

@@ -283,9 +283,10 @@ TEST(LeaseOnFiveNodes, does_not_wait_to_release_where_it_never_was) {
     LeaseScript s{five_nodes};
     const auto requests = begin_with_grants(s, 3);
     s.answer(requests[3], LeaseScript::unreachable());
-    const auto traces = s.lease.traces();
+    const auto key_on_nodes = s.lease.key_on_nodes();
     LeaseScript later{five_nodes};
-    later.lease.release_known(later.now, later.now + 1s, {.valid_until = later.now + 9s, .traces = traces});
+    later.lease.release_known(later.now, later.now + 1s,
+                              {.valid_until = later.now + 9s, .key_on_nodes = key_on_nodes});
     for (const Request& each : later.requests()) {
         if (each.node < 3) later.answer(each, LeaseScript::integer(1));
     }
@@ -378,14 +379,14 @@ TEST(LeaseOnFiveNodes, remembers_where_its_key_may_be) {
     LeaseScript s{five_nodes};
     const auto requests = begin_with_grants(s, 3);
     s.answer(requests[3], LeaseScript::taken());
-    const auto traces = s.lease.traces();
-    EXPECT_TRUE(traces.in_doubt.has(4));
-    EXPECT_FALSE(traces.in_doubt.has(0));
-    EXPECT_TRUE(traces.absent.has(3));
-    EXPECT_FALSE(traces.absent.has(0));
+    const auto key_on_nodes = s.lease.key_on_nodes();
+    EXPECT_TRUE(key_on_nodes.in_doubt.has(4));
+    EXPECT_FALSE(key_on_nodes.in_doubt.has(0));
+    EXPECT_TRUE(key_on_nodes.absent.has(3));
+    EXPECT_FALSE(key_on_nodes.absent.has(0));
 
     LeaseScript later{five_nodes};
-    later.lease.release_known(later.now, later.now + 1s, {.traces = traces});
+    later.lease.release_known(later.now, later.now + 1s, {.key_on_nodes = key_on_nodes});
     for (const Request& each : later.requests()) EXPECT_EQ(each.verb, Verb::release);
 }
 
@@ -401,7 +402,7 @@ TEST(LeaseOnFiveNodes, remembers_where_it_was_asked_for_twice) {
 
     LeaseScript later{five_nodes};
     later.lease.release_known(later.now, later.now + 1s,
-                              {.valid_until = later.now + 9s, .traces = s.lease.traces()});
+                              {.valid_until = later.now + 9s, .key_on_nodes = s.lease.key_on_nodes()});
     for (const Request& each : later.requests()) later.answer(each, LeaseScript::integer(1));
     EXPECT_EQ(later.lease.release_state(), Lease::Release::released);
     EXPECT_TRUE(later.lease.owes_a_release(kunci::protocol::HolderIs::there));
@@ -415,7 +416,7 @@ TEST(LeaseOnFiveNodes, leaves_nothing_behind_if_only_refreshes_had_no_answer) {
 
     LeaseScript later{five_nodes};
     later.lease.release_known(later.now, later.now + 1s,
-                              {.valid_until = later.now + 9s, .traces = s.lease.traces()});
+                              {.valid_until = later.now + 9s, .key_on_nodes = s.lease.key_on_nodes()});
     for (const Request& each : later.requests()) later.answer(each, LeaseScript::integer(1));
     EXPECT_FALSE(later.lease.owes_a_release(kunci::protocol::HolderIs::there))
         << "there is nothing any more that they could prolong";

@@ -498,7 +498,7 @@ TEST(Lease, of_a_known_token_knows_its_lost_release_by_the_tokens_validity) {
     LeaseScript again{ten_seconds};
     again.lease.release_known(
         again.now, again.now + 1s,
-        {.valid_until = again.now + 5s, .traces = {.release_in_doubt = kunci::detail::NodeSet::of(0)}});
+        {.valid_until = again.now + 5s, .key_on_nodes = {.release_in_doubt = kunci::detail::NodeSet::of(0)}});
     again.answer(again.request(), LeaseScript::integer(0));
     EXPECT_EQ(again.lease.release_state(), Release::released);
 }

@@ -1,7 +1,7 @@
 // A shortcut must do exactly what the lease would do. These tests take both ways with random terms and times.
-#include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
 #include <kunci/engine/protocol/tenure.hpp>
+#include <kunci/engine/protocol/tokens.hpp>
 
 #include "support/caller_script.hpp"
 #include "support/lease_script.hpp"
@@ -80,10 +80,13 @@ struct BothWays {
 };
 
 auto fields_of(const KnownToken& known) {
-    const kunci::detail::Traces& traces = known.traces;
-    return std::tuple{known.valid_until, known.taken_until,    known.fencing_token, traces.release_in_doubt,
-                      traces.nodes_id,   traces.certain,       traces.absent,       traces.in_doubt,
-                      traces.ttl,        traces.certain_until, traces.asked_again};
+    const kunci::detail::KeyOnNodes& key_on_nodes = known.key_on_nodes;
+    return std::tuple{known.valid_until,       known.taken_until,
+                      known.fencing_token,     key_on_nodes.release_in_doubt,
+                      key_on_nodes.nodes_id,   key_on_nodes.certain,
+                      key_on_nodes.absent,     key_on_nodes.in_doubt,
+                      key_on_nodes.ttl,        key_on_nodes.certain_until,
+                      key_on_nodes.asked_again};
 }
 
 auto fields_of(const Tenure& tenure) {
@@ -98,7 +101,7 @@ auto fields_of(const Tenure& tenure) {
                       grant.fencing_token,
                       tenure.wake_at(),
                       tenure.valid_until(),
-                      fields_of(KnownToken{.traces = tenure.traces()})};
+                      fields_of(KnownToken{.key_on_nodes = tenure.key_on_nodes()})};
 }
 
 TEST(PlainAcquire, sends_what_the_lease_sends_first) {
@@ -220,10 +223,11 @@ TEST(PlainRefresh, does_not_fit_after_an_unanswered_command) {
 
 KnownToken random_token(Choices& choices) {
     KnownToken known;
-    if (choices.flip()) known.traces.release_in_doubt.add(0);
+    if (choices.flip()) known.key_on_nodes.release_in_doubt.add(0);
     if (choices.flip()) known.valid_until = started + choices.time() - 1s;
     if (choices.flip()) known.taken_until = started + choices.time() - 1s;
-    for (auto* nodes : {&known.traces.absent, &known.traces.in_doubt, &known.traces.asked_again}) {
+    for (auto* nodes :
+         {&known.key_on_nodes.absent, &known.key_on_nodes.in_doubt, &known.key_on_nodes.asked_again}) {
         if (choices.flip() && choices.flip()) nodes->add(0);
     }
     return known;
@@ -234,7 +238,7 @@ TEST(PlainRelease, where_it_fits_sends_what_the_lease_sends_and_succeeds_exactly
     for (std::uint64_t seed = 0; seed < cases; ++seed) {
         Choices choices{seed};
         const KnownToken known = random_token(choices);
-        if (!PlainRelease::fits(known.traces, known.taken_until, started)) continue;
+        if (!PlainRelease::fits(known.key_on_nodes, known.taken_until, started)) continue;
         const PlainRelease plain{"lock:k", "token", started, started + 1s};
         LeaseScript script;
         script.lease.release_known(started, plain.deadline, known);

@@ -99,7 +99,7 @@ TEST_F(TenureTest, goes_on_from_its_compact_form_as_before) {
     EXPECT_GE(refreshes, 20) << "one each third of the ttl";
     EXPECT_LT(now_, begun + 60s) << "none after max_hold";
     EXPECT_EQ(tenure_.grant().fencing_token, kunci::FencingToken{77});
-    EXPECT_TRUE(tenure_.traces().in_doubt.has(0));
+    EXPECT_TRUE(tenure_.key_on_nodes().in_doubt.has(0));
     EXPECT_TRUE(tenure_.end(now_));
     EXPECT_EQ(release(LeaseScript::integer(1)), LeaseRelease::released);
     EXPECT_TRUE(tenure_.has_remains()) << "the first attempt";

@@ -6,7 +6,7 @@
 #include <kunci/engine/loop/operation.hpp>
 #include <kunci/engine/protocol/client/admission.hpp>
 #include <kunci/engine/protocol/client/failure.hpp>
-#include <kunci/engine/protocol/known_token.hpp>
+#include <kunci/engine/protocol/tokens.hpp>
 #include <kunci/engine/tasks/release.hpp>
 #include <kunci/engine/tasks/token_refresh.hpp>
 #include <kunci/lock_token.hpp>

@@ -8,7 +8,7 @@
 #include <kunci/engine/loop/runner.hpp>
 #include <kunci/engine/protocol/client/events.hpp>
 #include <kunci/engine/protocol/client/failure.hpp>
-#include <kunci/engine/protocol/known_token.hpp>
+#include <kunci/engine/protocol/tokens.hpp>
 #include <kunci/engine/tasks/tenure_keeper.hpp>
 #include <kunci/error.hpp>
 #include <kunci/lock_token.hpp>

@@ -4,6 +4,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/node_set.hpp>
 #include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/acquire/acquire_verbs.hpp>
@@ -24,6 +25,7 @@
 #include <kunci/engine/protocol/release/release_plan.hpp>
 #include <kunci/engine/protocol/vote.hpp>
 #include <kunci/engine/token_state/key_on_nodes.hpp>
+#include <kunci/engine/token_state/known_token.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_key.hpp>
@@ -396,16 +398,16 @@ class Lease {
     }
 
     /// The `KeyRecord`s of all nodes, packed for a `LockToken`. A request in flight counts as unanswered.
-    [[nodiscard]] kunci::detail::Traces traces() const {
-        kunci::detail::Traces traces{.nodes_id = terms_.nodes_id, .ttl = terms_.key_ttl()};
+    [[nodiscard]] kunci::detail::KeyOnNodes key_on_nodes() const {
+        kunci::detail::KeyOnNodes key_on_nodes{.nodes_id = terms_.nodes_id, .ttl = terms_.key_ttl()};
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
-            nodes_[i].key_without_answer().leave_traces(traces, i);
+            nodes_[i].key_without_answer().add_to(key_on_nodes, i);
             if (nodes_[i].late_replies.list().empty()) continue;
-            traces.late_replies.resize(nodes_.size());
-            traces.late_replies[i] = nodes_[i].late_replies.list();
+            key_on_nodes.late_replies.resize(nodes_.size());
+            key_on_nodes.late_replies[i] = nodes_[i].late_replies.list();
         }
-        vote().add_certainty(traces, nodes_);
-        return traces;
+        vote().add_certainty(key_on_nodes, nodes_);
+        return key_on_nodes;
     }
 
     // ---- compact form --------------------------------------------------------------------------------
@@ -451,10 +453,10 @@ class Lease {
     void remember(const KnownToken& token, TimePoint now) {
         for (NodeIndex i = 0; i < nodes_.size(); ++i) {
             KeyRecord& key = nodes_[i].key;
-            key = KeyRecord{token.traces, i};
+            key = KeyRecord{token.key_on_nodes, i};
             nodes_[i].had_it_last = now < token.valid_until && key.is(KeyRecord::KeyState::ours);
-            if (!token.traces.late_replies.empty())
-                nodes_[i].late_replies = LateReplies{token.traces.late_replies[i]};
+            if (!token.key_on_nodes.late_replies.empty())
+                nodes_[i].late_replies = LateReplies{token.key_on_nodes.late_replies[i]};
         }
     }
 

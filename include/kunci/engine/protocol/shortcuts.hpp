@@ -11,6 +11,7 @@
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/refresh/refresh_plan.hpp>
 #include <kunci/engine/token_state/key_on_nodes.hpp>
+#include <kunci/engine/token_state/known_token.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
@@ -75,7 +76,7 @@ class PlainAcquire {
         KUNCI_ASSERT(granted_at_ < valid_until_);
         return {.valid_until = valid_until_,
                 .taken_until = terms_.taken_until(granted_at_),
-                .traces = {.ttl = terms_.key_ttl()},
+                .key_on_nodes = {.ttl = terms_.key_ttl()},
                 .first_ttl = terms_.ttl,
                 .lock_delay = terms_.lock_delay};
     }
@@ -151,10 +152,10 @@ struct PlainRefresh {
 struct PlainRelease {
     /// Whether a release at `now` deletes the key at once, and then nothing is left to watch for.
     /// REQUIRES: the lock has one node.
-    [[nodiscard]] static bool fits(const kunci::detail::Traces& traces, TimePoint taken_until,
+    [[nodiscard]] static bool fits(const kunci::detail::KeyOnNodes& key_on_nodes, TimePoint taken_until,
                                    TimePoint now) {
-        return traces.absent.empty() && traces.in_doubt.empty() && traces.asked_again.empty() &&
-               now >= taken_until;
+        return key_on_nodes.absent.empty() && key_on_nodes.in_doubt.empty() &&
+               key_on_nodes.asked_again.empty() && now >= taken_until;
     }
 
     [[nodiscard]] Command command() const {

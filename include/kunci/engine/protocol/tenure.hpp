@@ -3,6 +3,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/immortal.hpp>
+#include <kunci/detail/node_set.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
@@ -204,7 +205,7 @@ class Tenure {
         KUNCI_ASSERT(!is_held());
         KUNCI_ASSERT(!is_releasing_);
         is_releasing_ =
-            !lease_ && !grant_.was_queued && PlainRelease::fits(traces(), grant_.taken_until, now);
+            !lease_ && !grant_.was_queued && PlainRelease::fits(key_on_nodes(), grant_.taken_until, now);
         KUNCI_ASSERT(check_invariants());
         return is_releasing_;
     }
@@ -327,12 +328,12 @@ class Tenure {
     /// Only `give_up_least_hold` changes the grant, so it may be read while another thread makes other calls.
     [[nodiscard]] const Grant& grant() const noexcept { return grant_; }
 
-    /// See `Lease::traces`.
-    [[nodiscard]] kunci::detail::Traces traces() const {
-        if (lease_) return lease_->traces();
-        kunci::detail::Traces traces{.ttl = grant_.key_ttl()};
-        compact_.key.leave_traces(traces, 0);
-        return traces;
+    /// See `Lease::key_on_nodes`.
+    [[nodiscard]] kunci::detail::KeyOnNodes key_on_nodes() const {
+        if (lease_) return lease_->key_on_nodes();
+        kunci::detail::KeyOnNodes key_on_nodes{.ttl = grant_.key_ttl()};
+        compact_.key.add_to(key_on_nodes, 0);
+        return key_on_nodes;
     }
 
     /// The verdict on the last refresh; null if there is nothing to report.

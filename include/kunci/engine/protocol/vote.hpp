@@ -85,8 +85,9 @@ class Vote {
     [[nodiscard]] virtual TimePoint refreshes_due_until(TimePoint now) const { return now; }
     /// Whether the acquire has used no other token before.
     [[nodiscard]] virtual bool has_first_token() const { return true; }
-    /// Adds to `traces` on which nodes the key is certain.
-    virtual void add_certainty(kunci::detail::Traces& /*traces*/, const LeaseNodes& /*nodes*/) const {}
+    /// Adds to `key_on_nodes` on which nodes the key is certain.
+    virtual void add_certainty(kunci::detail::KeyOnNodes& /*key_on_nodes*/,
+                               const LeaseNodes& /*nodes*/) const {}
     /// How far a node's clock may be from a proposed fencing token, for the node to accept the proposal.
     [[nodiscard]] virtual Duration fencing_tolerance() const { return Duration::zero(); }
 };

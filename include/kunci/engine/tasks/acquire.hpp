@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/recall.hpp>
+#include <kunci/detail/node_set.hpp>
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/detail/scheduler.hpp>
 #include <kunci/detail/small_bytes.hpp>
@@ -9,16 +10,15 @@
 #include <kunci/engine/protocol/client/events.hpp>
 #include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/client/timers.hpp>
-#include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/queries/ttl_query.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
+#include <kunci/engine/protocol/tokens.hpp>
 #include <kunci/engine/tasks/background_releaser.hpp>
 #include <kunci/engine/tasks/client.hpp>
 #include <kunci/engine/tasks/lines.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/engine/tasks/subscriber.hpp>
-#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>

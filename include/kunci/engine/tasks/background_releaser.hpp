@@ -5,13 +5,13 @@
 #include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/is_locked.hpp>
+#include <kunci/detail/node_set.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/release/owed_releases.hpp>
 #include <kunci/engine/protocol/release/release_queue.hpp>
 #include <kunci/engine/tasks/lines.hpp>
 #include <kunci/engine/tasks/pump.hpp>
-#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>

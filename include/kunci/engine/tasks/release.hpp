@@ -3,9 +3,9 @@
 #include <kunci/detail/assert.hpp>
 #include <kunci/engine/protocol/client/events.hpp>
 #include <kunci/engine/protocol/client/failure.hpp>
-#include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
+#include <kunci/engine/protocol/tokens.hpp>
 #include <kunci/engine/tasks/client.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/engine/tasks/tenure_keeper.hpp>

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/node_set.hpp>
 #include <kunci/detail/small_mutex.hpp>
 #include <kunci/engine/protocol/client/events.hpp>
 #include <kunci/engine/protocol/client/failure.hpp>
@@ -18,7 +19,6 @@
 #include <kunci/engine/tasks/refresher.hpp>
 #include <kunci/engine/tasks/transport/settings_check.hpp>
 #include <kunci/engine/tasks/watched.hpp>
-#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

@@ -2,8 +2,8 @@
 
 #include <kunci/detail/assert.hpp>
 #include <kunci/engine/protocol/client/failure.hpp>
-#include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/tokens.hpp>
 #include <kunci/engine/tasks/client.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/lock_token.hpp>

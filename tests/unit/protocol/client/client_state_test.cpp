@@ -37,7 +37,7 @@ LockToken token_of(const ClientState& client) {
     LockToken token{LockKey{"lock:", "k"}, "token", origin + 10s};
     KnownToken& known = kunci::detail::TokenAccess::known(token);
     known.taken_until = origin + 20s;
-    known.traces = {.nodes_id = client.terms_of({}).nodes_id, .ttl = 10s};
+    known.key_on_nodes = {.nodes_id = client.terms_of({}).nodes_id, .ttl = 10s};
     return token;
 }
 
@@ -117,9 +117,9 @@ TEST(ClientStateTest, frees_a_lost_redlock_at_once_despite_hold_at_least) {
     EXPECT_EQ(single.start_release(token_of(single), origin + 10s).taken_until(), origin + 20s);
 }
 
-TEST(ClientStateTest, trusts_the_traces_of_a_token_only_on_the_same_nodes_in_the_same_order) {
+TEST(ClientStateTest, trusts_what_a_token_knows_only_on_the_same_nodes_in_the_same_order) {
     LockToken token = token_of(client_of({"a", "b", "c"}));
-    kunci::detail::TokenAccess::known(token).traces.absent.add(1);
+    kunci::detail::TokenAccess::known(token).key_on_nodes.absent.add(1);
     EXPECT_EQ(nodes_asked(client_of({"a", "b", "c"}).start_release(token, origin)),
               (std::vector<NodeIndex>{0, 2}));
     EXPECT_EQ(nodes_asked(client_of({"b", "a", "c"}).start_release(token, origin)).size(), 3U);

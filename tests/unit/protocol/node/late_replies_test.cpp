@@ -1,6 +1,6 @@
 // What the release of a Redlock costs if the acquire on its third node was not awaited.
-#include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/tokens.hpp>
 
 #include "support/lease_script.hpp"
 
@@ -116,7 +116,7 @@ TEST(LateRepliesTest, are_no_longer_expected_from_a_node_that_hangs) {
         const Request acquire = try_without_far_node(s, LeaseScript::claim_refused(9));
         if (acquire.command.late_reply()) reply_late(acquire, LeaseScript::claim_refused(9));
     }
-    EXPECT_TRUE(s.lease.traces().late_replies.empty());
+    EXPECT_TRUE(s.lease.key_on_nodes().late_replies.empty());
     EXPECT_GT(releases_of(s), for_a_ttl) << "the first acquire may still come";
 }
 

@@ -136,12 +136,12 @@ TEST(FencingOnFiveNodes, token_knows_of_a_second_claim_that_has_no_answer) {
 
     LeaseScript later{{.nodes = 5, .ttl = 10s}};
     later.lease.release_known(later.now, later.now + 1s,
-                              {.valid_until = later.now + 9s, .traces = s.lease.traces()});
+                              {.valid_until = later.now + 9s, .key_on_nodes = s.lease.key_on_nodes()});
     for (const Request& each : later.requests()) {
         later.answer(each, LeaseScript::integer(each.node < 4 ? 1 : 0));
     }
     EXPECT_EQ(later.lease.release_state(), kunci::protocol::LeaseRelease::released);
-    EXPECT_TRUE(later.lease.traces().in_doubt.has(again[0].node));
+    EXPECT_TRUE(later.lease.key_on_nodes().in_doubt.has(again[0].node));
 }
 
 TEST(FencingOnFiveNodes, all_are_proposed_the_same_time_of_day) {

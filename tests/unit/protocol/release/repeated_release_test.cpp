@@ -1,6 +1,6 @@
 // A repeated release of a Redlock tells a loss between the two calls from what the first call has removed.
 #include <kunci/engine/protocol/client/client_state.hpp>
-#include <kunci/engine/protocol/known_token.hpp>
+#include <kunci/engine/protocol/tokens.hpp>
 
 #include "support/lease_script.hpp"
 

@@ -1,10 +1,10 @@
 #pragma once
 
+#include <kunci/detail/node_set.hpp>
 #include <kunci/engine/protocol/acquire/try_terms.hpp>
 #include <kunci/engine/protocol/node/exchange.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/engine/token_state/key_on_nodes.hpp>
 
 #include <cstddef>
 

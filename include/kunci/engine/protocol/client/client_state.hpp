@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/client_options.hpp>
+#include <kunci/detail/node_set.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_findings.hpp>
 #include <kunci/engine/protocol/lease.hpp>
@@ -8,7 +9,7 @@
 #include <kunci/engine/protocol/quorum/queue_node.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
-#include <kunci/engine/token_state/key_on_nodes.hpp>
+#include <kunci/engine/token_state/known_token.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
@@ -195,14 +196,15 @@ class ClientState {
     /// Whether the release of `token` may begin with a `PlainRelease`.
     [[nodiscard]] bool has_plain_release(const LockToken& token, TimePoint now) const {
         const KnownToken& known = kunci::detail::TokenAccess::known(token);
-        return nodes_ == 1 && !known.was_queued && PlainRelease::fits(known.traces, known.taken_until, now);
+        return nodes_ == 1 && !known.was_queued &&
+               PlainRelease::fits(known.key_on_nodes, known.taken_until, now);
     }
 
     /// Returns a lease that has begun to release `token`.
     [[nodiscard]] Lease start_release(const LockToken& token, TimePoint now) const {
         const KnownToken known = for_these_nodes(token);
-        const bool knows_ttl = known.traces.ttl > Duration::zero();
-        LeaseTerms terms = terms_for(knows_ttl ? known.traces.ttl : most_of_unknown_ttl);
+        const bool knows_ttl = known.key_on_nodes.ttl > Duration::zero();
+        LeaseTerms terms = terms_for(knows_ttl ? known.key_on_nodes.ttl : most_of_unknown_ttl);
         terms.hand_off = hand_off(token.token());
         terms.was_queued = known.was_queued;
         terms.queue_node = static_cast<std::uint8_t>(queue_node_.at(now));
@@ -220,8 +222,8 @@ class ClientState {
         LeaseTerms terms = terms_for(longest_leaving);
         terms.hand_off = terms.was_queued = true;
         Lease lease{LockKey::from_complete(key), name, terms, 0};
-        KnownToken known{.traces = {.absent = kunci::detail::NodeSet::all()}};
-        known.traces.absent.remove(node);
+        KnownToken known{.key_on_nodes = {.absent = kunci::detail::NodeSet::all()}};
+        known.key_on_nodes.absent.remove(node);
         lease.release_known(now, saturating_add(now, operation_timeout_), known);
         return lease;
     }
@@ -286,7 +288,7 @@ class ClientState {
 
     [[nodiscard]] KnownToken for_these_nodes(const LockToken& token) const {
         KnownToken known = kunci::detail::TokenAccess::known(token);
-        known.traces = known.traces.for_nodes(nodes_id_);
+        known.key_on_nodes = known.key_on_nodes.for_nodes(nodes_id_);
         return known;
     }
 

@@ -36,7 +36,7 @@ struct Failure {
     Error::Nodes nodes = {};
     /// Where this release may have removed the key, whatever `code` is.
     kunci::detail::NodeSet may_have_released = {};
-    std::uint64_t nodes_id = 0;  ///< See `Traces::nodes_id`.
+    std::uint64_t nodes_id = 0;  ///< See `KeyOnNodes::nodes_id`.
 };
 
 /// The result of a release or a refresh.

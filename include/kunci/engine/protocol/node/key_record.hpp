@@ -100,25 +100,25 @@ class KeyRecord {
     /// Call after `note_absent`, to record what is known about why the key is gone.
     void explain_absence(KeyState why) { state_ = why; }
 
-    /// Adds this node's state to `traces`, for code that continues the tenure without this record.
-    void leave_traces(kunci::detail::Traces& traces, std::size_t node) const {
-        if (!is(KeyState::ours)) traces.absent.add(node);
-        if (may_revive()) traces.in_doubt.add(node);
-        if (acquires_pending_ > (is(KeyState::ours) ? 0 : 1)) traces.asked_again.add(node);
+    /// Adds this node's state to `key_on_nodes`, for code that continues the tenure without this record.
+    void add_to(kunci::detail::KeyOnNodes& key_on_nodes, std::size_t node) const {
+        if (!is(KeyState::ours)) key_on_nodes.absent.add(node);
+        if (may_revive()) key_on_nodes.in_doubt.add(node);
+        if (acquires_pending_ > (is(KeyState::ours) ? 0 : 1)) key_on_nodes.asked_again.add(node);
     }
     /// Rebuilds the record for a token that was acquired elsewhere.
-    KeyRecord(const kunci::detail::Traces& traces, std::size_t node)
-        : release_pending_{traces.release_in_doubt.has(node)} {
-        const bool in_doubt = traces.in_doubt.has(node);
-        if (!traces.absent.has(node)) {
+    KeyRecord(const kunci::detail::KeyOnNodes& key_on_nodes, std::size_t node)
+        : release_pending_{key_on_nodes.release_in_doubt.has(node)} {
+        const bool in_doubt = key_on_nodes.in_doubt.has(node);
+        if (!key_on_nodes.absent.has(node)) {
             state_ = KeyState::ours;
             refresh_pending_ = in_doubt;
         } else if (in_doubt) {
             state_ = KeyState::unknown;
             acquires_pending_ = 1;
         }
-        if (traces.asked_again.has(node)) acquires_pending_ = uncounted;
-        if (traces.certain.has(node)) certain_until_ = traces.certain_until;
+        if (key_on_nodes.asked_again.has(node)) acquires_pending_ = uncounted;
+        if (key_on_nodes.certain.has(node)) certain_until_ = key_on_nodes.certain_until;
     }
 
     /// Whether an unanswered acquire, or release, may have been executed or may still be executed.

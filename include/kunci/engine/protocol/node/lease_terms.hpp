@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/engine/token_state/key_on_nodes.hpp>
+#include <kunci/detail/node_set.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -46,7 +46,7 @@ inline constexpr Duration default_fencing_retention = std::chrono::hours{24};
 /// The parameters of a lease. The code that creates them must validate them.
 struct LeaseTerms {
     std::size_t nodes = 1;
-    /// See `Traces::nodes_id`.
+    /// See `KeyOnNodes::nodes_id`.
     std::uint64_t nodes_id = 0;
     /// Whole milliseconds, at least one.
     Duration ttl = std::chrono::seconds{30};

@@ -1,9 +1,9 @@
 #pragma once
 
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/node_set.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
-#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>

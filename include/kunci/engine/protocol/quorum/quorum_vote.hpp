@@ -229,16 +229,16 @@ class QuorumVote final : public Vote {
     }
     [[nodiscard]] bool has_first_token() const override { return earlier_rounds_.is_empty(); }
 
-    /// `Traces` has one `certain_until` for all nodes. Nodes that were asked at about the same time share the
+    /// `KeyOnNodes` has one `certain_until` for all nodes. Nodes that were asked at about the same time share the
     /// earliest of their times. A node with a much earlier time does not count as certain.
-    void add_certainty(kunci::detail::Traces& traces, const LeaseNodes& nodes) const override {
-        traces.certain_until = valid_until(nodes);
-        const TimePoint earliest = saturating_add(traces.certain_until, -validity_ / 16);
+    void add_certainty(kunci::detail::KeyOnNodes& key_on_nodes, const LeaseNodes& nodes) const override {
+        key_on_nodes.certain_until = valid_until(nodes);
+        const TimePoint earliest = saturating_add(key_on_nodes.certain_until, -validity_ / 16);
         for (std::size_t i = 0; i < nodes.size(); ++i) {
             const TimePoint until = nodes[i].key.certain_until();
             if (until == (TimePoint::min)() || until < earliest) continue;
-            traces.certain.add(i);
-            traces.certain_until = (std::min)(traces.certain_until, until);
+            key_on_nodes.certain.add(i);
+            key_on_nodes.certain_until = (std::min)(key_on_nodes.certain_until, until);
         }
     }
 

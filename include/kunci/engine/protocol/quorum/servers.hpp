@@ -48,7 +48,7 @@ inline void check_nodes(const Addresses& addresses) {
     return nodes;
 }
 
-/// Returns the `Traces::nodes_id` of a client. Clients with the same addresses in the same order get the same
+/// Returns the `KeyOnNodes::nodes_id` of a client. Clients with the same addresses in the same order get the same
 /// id. If an address is unknown, the id is unique. With one node the id is 0.
 [[nodiscard]] inline std::uint64_t id_of_nodes(const Addresses& addresses) {
     static std::atomic<std::uint64_t> last_unique{0};

@@ -1,7 +1,7 @@
 #pragma once
 
+#include <kunci/detail/node_set.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
-#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

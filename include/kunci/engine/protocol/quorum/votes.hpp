@@ -2,12 +2,12 @@
 
 #include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/node_set.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/node_set.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
@@ -122,7 +123,7 @@ class OwedReleases {
         bool operator()(const View& a, const View& b) const { return a < b; }
     };
 
-    /// The sets of `Traces` that decide which releases are sent.
+    /// The sets of `KeyOnNodes` that decide which releases are sent.
     struct Knowledge {
         kunci::detail::NodeSet absent;
         kunci::detail::NodeSet in_doubt;
@@ -142,8 +143,8 @@ class OwedReleases {
     [[nodiscard]] static View view_of(const Lease& lease) { return {lease.key().view(), lease.token()}; }
 
     [[nodiscard]] static Knowledge knowledge_of(const Lease& lease) {
-        const kunci::detail::Traces traces = lease.traces();
-        return {traces.absent, traces.in_doubt, traces.asked_again};
+        const kunci::detail::KeyOnNodes key_on_nodes = lease.key_on_nodes();
+        return {key_on_nodes.absent, key_on_nodes.in_doubt, key_on_nodes.asked_again};
     }
 
     [[nodiscard]] bool is_of(std::string_view key, Leases::const_iterator each) const {

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/node_set.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_findings.hpp>
 #include <kunci/engine/protocol/client/send_window.hpp>
 #include <kunci/engine/protocol/lease.hpp>
@@ -10,7 +11,6 @@
 #include <kunci/engine/protocol/quorum/silent_nodes.hpp>
 #include <kunci/engine/protocol/release/echo_pace.hpp>
 #include <kunci/engine/protocol/release/release_schedule.hpp>
-#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/time.hpp>
 

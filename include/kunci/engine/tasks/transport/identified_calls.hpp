@@ -6,10 +6,10 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/node_set.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/server_identities.hpp>
 #include <kunci/engine/tasks/transport/addresses.hpp>
-#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 

@@ -2,6 +2,7 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
+#include <kunci/detail/node_set.hpp>
 #include <kunci/detail/per_process.hpp>
 #include <kunci/engine/protocol/node/dialect.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
@@ -11,7 +12,6 @@
 #include <kunci/engine/tasks/transport/server_events.hpp>
 #include <kunci/engine/tasks/transport/settings_check.hpp>
 #include <kunci/engine/tasks/transport/translated_calls.hpp>
-#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 

@@ -4,6 +4,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/jitter.hpp>
+#include <kunci/detail/node_set.hpp>
 #include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/acquire/gaps/gap_rules.hpp>
@@ -19,7 +20,6 @@
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/quorum/split_votes.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
-#include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 

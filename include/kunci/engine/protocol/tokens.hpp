@@ -1,10 +1,12 @@
 #pragma once
 
+#include <kunci/detail/node_set.hpp>
 #include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
 #include <kunci/engine/protocol/tenure.hpp>
 #include <kunci/engine/token_state/key_on_nodes.hpp>
+#include <kunci/engine/token_state/known_token.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_token.hpp>
@@ -21,7 +23,7 @@ using kunci::detail::KnownToken;
 [[nodiscard]] inline KnownToken known_token_of(const Lease& lease) {
     return {.valid_until = lease.valid_until(),
             .taken_until = lease.taken_until(),
-            .traces = lease.traces(),
+            .key_on_nodes = lease.key_on_nodes(),
             .first_ttl = lease.terms().ttl,
             .lock_delay = lease.terms().lock_delay,
             .fencing_token = lease.fencing_token().value(),
@@ -44,7 +46,7 @@ using kunci::detail::KnownToken;
 [[nodiscard]] inline LockToken share_token_of(Tenure& tenure) {
     LockToken token = token_of(tenure.grant(), tenure.valid_until());
     tenure.share_token();
-    kunci::detail::TokenAccess::known(token).traces = tenure.traces();
+    kunci::detail::TokenAccess::known(token).key_on_nodes = tenure.key_on_nodes();
     return token;
 }
 
@@ -53,17 +55,17 @@ using kunci::detail::KnownToken;
 inline void learn_from_release(KnownToken& token, const Result& result) {
     if (!result.failure) return token.note_released();
     const kunci::detail::NodeSet nodes = result.failure->may_have_released;
-    const bool is_same_order = result.failure->nodes_id == token.traces.nodes_id;
-    token.traces.release_in_doubt =
-        token.traces.release_in_doubt | (is_same_order ? nodes : nodes.all_if_any());
+    const bool is_same_order = result.failure->nodes_id == token.key_on_nodes.nodes_id;
+    token.key_on_nodes.release_in_doubt =
+        token.key_on_nodes.release_in_doubt | (is_same_order ? nodes : nodes.all_if_any());
 }
 
 /// Updates `token` with the results of a refresh, even if the refresh failed as a whole. If any node refused,
 /// the old `valid_until` is no longer trusted: it may have relied on that node.
 inline void learn_from_refresh(KnownToken& token, const Lease& lease, TimePoint now) {
-    const kunci::detail::Traces before = std::exchange(token.traces, lease.traces());
-    token.traces.ttl = (std::max)(token.traces.ttl, before.ttl);
-    token.traces.release_in_doubt = before.for_nodes(token.traces.nodes_id).release_in_doubt;
+    const kunci::detail::KeyOnNodes before = std::exchange(token.key_on_nodes, lease.key_on_nodes());
+    token.key_on_nodes.ttl = (std::max)(token.key_on_nodes.ttl, before.ttl);
+    token.key_on_nodes.release_in_doubt = before.for_nodes(token.key_on_nodes.nodes_id).release_in_doubt;
     const bool is_over = lease.try_state() == LeaseTry::refused;
     if (is_over && !token.knows_validity()) {
         token.valid_until = now;
