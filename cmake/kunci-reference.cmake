@@ -13,7 +13,7 @@ endif()
 # A function keeps the settings from leaking into the rest of the build.
 function(kunci_add_reference)
     set(headers ${KUNCI_CORE_HEADERS} ${KUNCI_EVENT_LOOP_HEADERS} ${KUNCI_HIREDIS_HEADERS})
-    list(FILTER headers EXCLUDE REGEX "/(detail|driver|engine|impl|scripts)/")
+    list(FILTER headers EXCLUDE REGEX "/(detail|driver|engine|impl)/")
 
     set(DOXYGEN_OUTPUT_DIRECTORY "${PROJECT_BINARY_DIR}/reference")
     set(DOXYGEN_STRIP_FROM_PATH "${PROJECT_SOURCE_DIR}/include")

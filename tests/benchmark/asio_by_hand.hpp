@@ -4,8 +4,8 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/random_bytes.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
 #include <kunci/time.hpp>
 
 #include <asio/awaitable.hpp>

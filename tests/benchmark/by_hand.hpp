@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/adapters/hiredis/redis_url.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
 
 #include <hiredis/hiredis.h>
 

@@ -9,8 +9,8 @@
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/engine/protocol/acquire/queue/channel.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
 
 #include "by_hand.hpp"
 #include "take_turns.hpp"

@@ -1,7 +1,7 @@
 // What readers and semaphores cost. See --help.
+#include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
 
 #include "beside.hpp"
 #include "by_hand.hpp"

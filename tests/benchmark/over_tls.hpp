@@ -5,9 +5,9 @@
 #include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/engine/redis/tls/tls_context.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
 
 #include "server.hpp"
 #include "support/loopback.hpp"

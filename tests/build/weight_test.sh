@@ -37,14 +37,14 @@ sees_none_of() { # NAME PATTERN EXCEPTIONS
 
 compile uses uses.cpp
 is_light uses
-sees_none_of uses 'kunci/(engine/|scripts/|connection/|adapters/|detail/mode)' 'engine/(interface/(engine|several_keys).hpp|token_state/)'
+sees_none_of uses 'kunci/(engine/|connection/|adapters/|detail/mode)' 'engine/(interface/(engine|several_keys).hpp|token_state/)'
 
 compile uses_with_everything uses.cpp -include engine_stays_shut.hpp
 is_light uses_with_everything
 
 compile makes makes.cpp -DKUNCI_COMPILED
 is_light makes
-sees_none_of makes 'kunci/(engine|scripts)/|hiredis/hiredis\.h|openssl/' 'engine/(interface/|token_state/|factory.hpp)'
+sees_none_of makes 'kunci/engine/|hiredis/hiredis\.h|openssl/' 'engine/(interface/|token_state/|factory.hpp)'
 
 # By hand and without hiredis. A file that only uses locks belongs to no mode, so it links with either.
 printf '#include <kunci/src.hpp>\nint main() {}\n' >engine.cpp

@@ -1,7 +1,7 @@
 // `holders()` of the blocking client, against real servers.
+#include <kunci/engine/scripts/holders_script.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
-#include <kunci/scripts/holders_script.hpp>
 #include <kunci/testing.hpp>
 
 #include "support/cluster.hpp"

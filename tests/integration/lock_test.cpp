@@ -1,8 +1,8 @@
 // The lock on a real server: what it sends, and what happens when somebody dies.
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
 
 #include "support/actor.hpp"
 #include "support/child_process.hpp"

@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$1"
 
-private_folders='detail|engine|scripts'
+private_folders='detail|engine'
 
 # Each of these ties the command to the inside of the library. Prefer a public header, but never copy code to avoid one.
 listed='
@@ -27,8 +27,8 @@ kunci/engine/redis/net/url_hosts.hpp
 kunci/engine/redis/sentinel/answer.hpp
 kunci/engine/redis/sentinel/master_vote.hpp
 kunci/engine/redis/sentinel/sentinel_replies.hpp
-kunci/scripts/lock_scripts.hpp
-kunci/scripts/queue_scripts.hpp
+kunci/engine/scripts/lock_scripts.hpp
+kunci/engine/scripts/queue_scripts.hpp
 '
 
 offences=0

@@ -10,7 +10,7 @@ cd "$1"
 layers='
 detail     | detail/* version.hpp                     |
 types      | time.hpp parse_time.hpp errc.hpp error.hpp observer.hpp fencing_*.hpp lock_holders.hpp lock_key.hpp lock_label.hpp lock_token.hpp engine/token_state/* client_options.hpp lock_options.hpp async_lock_options.hpp |
-connection | connection/* scripts/*                   |
+connection | connection/* engine/scripts/*            |
 protocol   | engine/protocol/*                        | connection
 interface  | engine/interface/* clock.hpp             | connection
 tasks      | engine/tasks/*                           | connection protocol interface

@@ -38,7 +38,7 @@ accepts "#include <$first>"
 accepts '// #include <kunci/detail/new.hpp>'
 refuses '#include <kunci/detail/new.hpp>' 'run/run.hpp:1: kunci/detail/new.hpp is private'
 refuses '#include <kunci/engine/protocol/new.hpp>' 'kunci/engine/protocol/new.hpp is private'
-refuses '#  include "kunci/scripts/new.hpp"' 'kunci/scripts/new.hpp is private'
+refuses '#  include "kunci/engine/scripts/new.hpp"' 'kunci/engine/scripts/new.hpp is private'
 refuses '#include "../../../include/kunci/detail/new.hpp"' 'kunci/detail/new.hpp is private'
 
 tail -n +2 "$work/main.cpp" >"$work/rest"

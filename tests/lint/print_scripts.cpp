@@ -1,6 +1,6 @@
 // Prints the Lua scripts of the library as a server gets them. The headers have most of them only in parts.
-#include <kunci/scripts/admin_scripts.hpp>
-#include <kunci/scripts/script.hpp>
+#include <kunci/engine/scripts/admin_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
 #include <kunci/testing/script_twins.hpp>
 
 #include <algorithm>

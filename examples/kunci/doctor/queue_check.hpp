@@ -3,8 +3,8 @@
 // The check of `kunci doctor` for the queue of waiters.
 
 #include <kunci/detail/companion_key.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
 #include <kunci/kunci.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
 
 #include "../answers.hpp"
 #include "findings.hpp"

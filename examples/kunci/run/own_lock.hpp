@@ -3,8 +3,8 @@
 // Finds a `kunci run` that would wait for the run around it.
 
 #include <kunci/detail/token_kind.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/kunci.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
 
 #include "../answers.hpp"
 #include "../options.hpp"

@@ -1,6 +1,6 @@
 #include "supervisor.hpp"
 
-#include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/time.hpp>
 
 #include "../messages.hpp"

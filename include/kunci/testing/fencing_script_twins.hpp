@@ -1,8 +1,8 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
-#include <kunci/scripts/fencing_scripts.hpp>
-#include <kunci/scripts/script.hpp>
+#include <kunci/engine/scripts/fencing_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
 #include <kunci/testing/script_world.hpp>
 
 #include <algorithm>

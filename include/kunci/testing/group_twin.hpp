@@ -2,9 +2,9 @@
 
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/assert.hpp>
-#include <kunci/scripts/group_functions.hpp>
-#include <kunci/scripts/queue_functions.hpp>
-#include <kunci/scripts/sha1.hpp>
+#include <kunci/engine/scripts/group_functions.hpp>
+#include <kunci/engine/scripts/queue_functions.hpp>
+#include <kunci/engine/scripts/sha1.hpp>
 #include <kunci/testing/fencing_script_twins.hpp>
 #include <kunci/testing/queue_twin.hpp>
 #include <kunci/testing/script_world.hpp>

@@ -1,8 +1,8 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
-#include <kunci/scripts/queue_functions.hpp>
-#include <kunci/scripts/sha1.hpp>
+#include <kunci/engine/scripts/queue_functions.hpp>
+#include <kunci/engine/scripts/sha1.hpp>
 #include <kunci/testing/fencing_script_twins.hpp>
 #include <kunci/testing/group_twin.hpp>
 #include <kunci/testing/queue_twin.hpp>

@@ -2,9 +2,9 @@
 
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
-#include <kunci/scripts/sha1.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/sha1.hpp>
 #include <kunci/testing/fencing_script_twins.hpp>
 #include <kunci/testing/queue_twin.hpp>
 #include <kunci/testing/script_world.hpp>

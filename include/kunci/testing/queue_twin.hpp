@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
-#include <kunci/scripts/queue_functions.hpp>
+#include <kunci/engine/scripts/queue_functions.hpp>
 #include <kunci/testing/fencing_script_twins.hpp>
 #include <kunci/testing/script_world.hpp>
 

@@ -1,13 +1,13 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
-#include <kunci/scripts/fencing_scripts.hpp>
-#include <kunci/scripts/holders_script.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
-#include <kunci/scripts/script.hpp>
-#include <kunci/scripts/settings_script.hpp>
-#include <kunci/scripts/shared_scripts.hpp>
+#include <kunci/engine/scripts/fencing_scripts.hpp>
+#include <kunci/engine/scripts/holders_script.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
+#include <kunci/engine/scripts/settings_script.hpp>
+#include <kunci/engine/scripts/shared_scripts.hpp>
 #include <kunci/testing/fencing_script_twins.hpp>
 #include <kunci/testing/holders_twin.hpp>
 #include <kunci/testing/queue_script_twins.hpp>

@@ -3,8 +3,8 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/detail/whole_number.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_functions.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/queue_functions.hpp>
 #include <kunci/testing/command_table.hpp>
 #include <kunci/testing/data_commands.hpp>
 #include <kunci/testing/queue_commands.hpp>

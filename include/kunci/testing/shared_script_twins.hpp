@@ -2,8 +2,8 @@
 
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_functions.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/queue_functions.hpp>
 #include <kunci/testing/fencing_script_twins.hpp>
 #include <kunci/testing/group_twin.hpp>
 #include <kunci/testing/queue_script_twins.hpp>

@@ -4,8 +4,8 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/script.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include "error_words.hpp"

@@ -8,7 +8,7 @@
 // - `math.min` and `math.max` convert no string.
 
 #include <kunci/connection/reply.hpp>
-#include <kunci/scripts/sha1.hpp>
+#include <kunci/engine/scripts/sha1.hpp>
 
 #include <lua.hpp>
 

@@ -1,8 +1,8 @@
 // Garnet runs a script as single commands, between those of other clients. The claims must not overwrite a rival there.
 #include <kunci/connection/reply.hpp>
-#include <kunci/scripts/fencing_scripts.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/fencing_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
 
 #include "dragonfly_lua.hpp"
 #include "support/redis_server.hpp"

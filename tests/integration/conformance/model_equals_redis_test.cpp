@@ -1,8 +1,8 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_info.hpp>
-#include <kunci/scripts/fencing_scripts.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/script.hpp>
+#include <kunci/engine/scripts/fencing_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
 #include <kunci/testing/model_redis.hpp>
 
 #include "error_words.hpp"

@@ -2,8 +2,8 @@
 // the four, so it cannot send a message there. Its waiters must not count on one.
 #include <kunci/connection/reply.hpp>
 #include <kunci/engine/protocol/node/queue_reply.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
-#include <kunci/scripts/script.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
 
 #include "script_bench.hpp"
 #include "support/raw_client.hpp"

@@ -1,10 +1,10 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/scripts/fencing_scripts.hpp>
-#include <kunci/scripts/holders_script.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
-#include <kunci/scripts/shared_scripts.hpp>
+#include <kunci/engine/scripts/fencing_scripts.hpp>
+#include <kunci/engine/scripts/holders_script.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/shared_scripts.hpp>
 
 #include "script_bench.hpp"
 

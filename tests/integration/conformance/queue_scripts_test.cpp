@@ -1,8 +1,8 @@
 #include <kunci/connection/reply.hpp>
-#include <kunci/scripts/fencing_scripts.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
-#include <kunci/scripts/script.hpp>
+#include <kunci/engine/scripts/fencing_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
 
 #include "script_bench.hpp"
 #include "support/raw_client.hpp"

@@ -3,9 +3,9 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
-#include <kunci/scripts/script.hpp>
-#include <kunci/scripts/sha1.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
+#include <kunci/engine/scripts/sha1.hpp>
 #include <kunci/testing/model_redis.hpp>
 
 #include "support/raw_client.hpp"

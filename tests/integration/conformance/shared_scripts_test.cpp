@@ -1,8 +1,8 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
-#include <kunci/scripts/script.hpp>
-#include <kunci/scripts/shared_scripts.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
+#include <kunci/engine/scripts/shared_scripts.hpp>
 
 #include "script_bench.hpp"
 #include "support/mentions.hpp"

@@ -1,7 +1,7 @@
 // An attempt to acquire is held back on its way, the next one succeeds, the tenure ends, and then the first one reaches
 // the server: a ghost, which nobody holds. Its client lays it within two operation timeouts, by whatever door the
 // tenure has left; nobody has to wait for the TTL. unit/tasks/ghosts_test.cpp has each of those ways.
-#include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
 
 #include "support/locks_on_redis.hpp"
 #include "support/monitor.hpp"

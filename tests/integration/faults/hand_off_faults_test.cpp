@@ -1,5 +1,5 @@
 // The queue of waiters while holders, waiters, links and servers fail.
-#include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
 
 #include "hand_off_bench.hpp"
 #include "support/actor.hpp"

@@ -1,6 +1,6 @@
 // Readers on a Redlock. The node of the queue has a veto on them, or they would win the other nodes for ever.
 #include <kunci/distributed_mutex.hpp>
-#include <kunci/scripts/shared_scripts.hpp>
+#include <kunci/engine/scripts/shared_scripts.hpp>
 
 #include "shared_bench.hpp"
 #include "support/mentions.hpp"

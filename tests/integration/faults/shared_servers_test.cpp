@@ -1,6 +1,6 @@
 // Readers and semaphores on servers that lack memory, scripts or rights, or whose master changes.
-#include <kunci/scripts/queue_scripts.hpp>
-#include <kunci/scripts/shared_scripts.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/shared_scripts.hpp>
 
 #include "shared_bench.hpp"
 #include "support/account.hpp"

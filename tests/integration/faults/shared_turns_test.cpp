@@ -1,6 +1,6 @@
 // Neither readers nor writers starve, whatever their clients can do. The simulation checks how soon each is served.
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/shared_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/shared_scripts.hpp>
 
 #include "shared_bench.hpp"
 #include "support/mentions.hpp"

@@ -1,5 +1,5 @@
 // Settings of the servers that cost locks are reported, and asking for them does no harm.
-#include <kunci/scripts/settings_script.hpp>
+#include <kunci/engine/scripts/settings_script.hpp>
 
 #include "support/cluster.hpp"
 #include "support/locks_on_redis.hpp"

@@ -1,15 +1,15 @@
 #pragma once
 
+#include <kunci/engine/scripts/fencing_scripts.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
-#include <kunci/scripts/fencing_scripts.hpp>
 
 #ifndef KUNCI_TEST_27C95EF
-#include <kunci/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
 #endif
 
 #ifndef KUNCI_TEST_BEFORE_KINDS
-#include <kunci/scripts/shared_scripts.hpp>
+#include <kunci/engine/scripts/shared_scripts.hpp>
 #endif
 
 #include "log.hpp"

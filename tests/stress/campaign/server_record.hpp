@@ -2,7 +2,7 @@
 
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
 
 #include "group_record.hpp"
 #include "history.hpp"

@@ -3,8 +3,8 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/scripts/fencing_scripts.hpp>
 #include <kunci/lock_key.hpp>
-#include <kunci/scripts/fencing_scripts.hpp>
 #include <kunci/testing/model_redis.hpp>
 
 #include <algorithm>

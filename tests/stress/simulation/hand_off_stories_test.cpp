@@ -1,7 +1,7 @@
 // The races of the queue of waiters, one story for each. Most waiters here poll only every ten seconds. So a
 // lock that they get within milliseconds has come by a message.
 #include <kunci/distributed_mutex.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/testing/simulation.hpp>
 
 #include "support/catch.hpp"

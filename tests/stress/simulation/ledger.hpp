@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/scripts/fencing_scripts.hpp>
+#include <kunci/engine/scripts/fencing_scripts.hpp>
 #include <kunci/testing/model_redis.hpp>
 
 #include "stress/simulation/workload.hpp"

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
 
 #include "stress/simulation/workload.hpp"
 

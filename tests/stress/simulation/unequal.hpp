@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/distributed_mutex.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
 
 #include "stress/simulation/workload.hpp"
 

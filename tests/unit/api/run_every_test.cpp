@@ -1,6 +1,6 @@
+#include <kunci/engine/scripts/holders_script.hpp>
 #include <kunci/recursive_mutex.hpp>
 #include <kunci/run_every.hpp>
-#include <kunci/scripts/holders_script.hpp>
 
 #include "support/mentions.hpp"
 #include "support/model_bench.hpp"

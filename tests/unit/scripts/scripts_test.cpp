@@ -1,11 +1,11 @@
+#include <kunci/engine/scripts/admin_scripts.hpp>
+#include <kunci/engine/scripts/fencing_scripts.hpp>
+#include <kunci/engine/scripts/holders_script.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/sha1.hpp>
+#include <kunci/engine/scripts/shared_scripts.hpp>
 #include <kunci/fencing_token.hpp>
-#include <kunci/scripts/admin_scripts.hpp>
-#include <kunci/scripts/fencing_scripts.hpp>
-#include <kunci/scripts/holders_script.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
-#include <kunci/scripts/sha1.hpp>
-#include <kunci/scripts/shared_scripts.hpp>
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // One thread that keeps any number of locks alive: what the tests of guards, which have it behind them, do not show.
+#include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/kunci.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/testing.hpp>
 
 #include "support/child_process.hpp"

@@ -1,6 +1,6 @@
 #include <kunci/connection/server_info.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/script.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
 #include <kunci/testing/in_memory_server.hpp>
 #include <kunci/testing/manual_clock.hpp>
 #include <kunci/testing/model_redis.hpp>

@@ -18,12 +18,12 @@
 #include <kunci/engine/admin/spared_keys.hpp>
 #include <kunci/engine/admin/tenures.hpp>
 #include <kunci/engine/protocol/client/failure.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
+#include <kunci/engine/scripts/shared_scripts.hpp>
 #include <kunci/error.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_token.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
-#include <kunci/scripts/script.hpp>
-#include <kunci/scripts/shared_scripts.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

@@ -2,7 +2,7 @@
 
 #include <kunci/detail/printable.hpp>
 #include <kunci/detail/whole_number.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
 
 #include <bit>
 #include <cstddef>

@@ -6,9 +6,9 @@
 #include <kunci/engine/admin/server_calls.hpp>
 #include <kunci/engine/admin/servers.hpp>
 #include <kunci/engine/protocol/queries/holders_query.hpp>
+#include <kunci/engine/scripts/sha1.hpp>
 #include <kunci/lock_holders.hpp>
 #include <kunci/lock_token.hpp>
-#include <kunci/scripts/sha1.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

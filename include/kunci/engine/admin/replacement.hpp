@@ -12,9 +12,9 @@
 #include <kunci/engine/admin/readings.hpp>
 #include <kunci/engine/admin/servers.hpp>
 #include <kunci/engine/admin/tenures.hpp>
+#include <kunci/engine/scripts/admin_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
 #include <kunci/error.hpp>
-#include <kunci/scripts/admin_scripts.hpp>
-#include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

@@ -17,8 +17,8 @@
 #include <kunci/engine/protocol/node/script_errors.hpp>
 #include <kunci/engine/protocol/quorum/server_identities.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
+#include <kunci/engine/scripts/script.hpp>
 #include <kunci/error.hpp>
-#include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

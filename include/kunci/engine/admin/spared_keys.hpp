@@ -9,9 +9,9 @@
 #include <kunci/engine/admin/readings.hpp>
 #include <kunci/engine/admin/servers.hpp>
 #include <kunci/engine/admin/tenures.hpp>
+#include <kunci/engine/scripts/queue_functions.hpp>
 #include <kunci/lock_label.hpp>
 #include <kunci/lock_token.hpp>
-#include <kunci/scripts/queue_functions.hpp>
 
 #include <algorithm>
 #include <string>

@@ -14,10 +14,10 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/engine/admin/readings.hpp>
 #include <kunci/engine/admin/servers.hpp>
+#include <kunci/engine/scripts/admin_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
 #include <kunci/error.hpp>
 #include <kunci/lock_key.hpp>
-#include <kunci/scripts/admin_scripts.hpp>
-#include <kunci/scripts/script.hpp>
 
 #include <array>
 #include <charconv>

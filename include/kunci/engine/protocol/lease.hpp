@@ -24,12 +24,12 @@
 #include <kunci/engine/protocol/refresh/refresh_plan.hpp>
 #include <kunci/engine/protocol/release/release_plan.hpp>
 #include <kunci/engine/protocol/vote.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/engine/token_state/known_token.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_key.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

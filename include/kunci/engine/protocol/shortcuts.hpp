@@ -10,9 +10,9 @@
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/refresh/refresh_plan.hpp>
+#include <kunci/engine/scripts/script.hpp>
 #include <kunci/engine/token_state/key_on_nodes.hpp>
 #include <kunci/engine/token_state/known_token.hpp>
-#include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

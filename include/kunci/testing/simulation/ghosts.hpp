@@ -1,9 +1,9 @@
 #pragma once
 
 #include <kunci/connection/command.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
-#include <kunci/scripts/shared_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/shared_scripts.hpp>
 #include <kunci/testing/command_table.hpp>
 #include <kunci/testing/keyspace.hpp>
 #include <kunci/testing/simulation/network.hpp>

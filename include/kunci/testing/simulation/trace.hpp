@@ -3,12 +3,12 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/scripts/fencing_scripts.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
-#include <kunci/scripts/script.hpp>
-#include <kunci/scripts/settings_script.hpp>
-#include <kunci/scripts/shared_scripts.hpp>
+#include <kunci/engine/scripts/fencing_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
+#include <kunci/engine/scripts/settings_script.hpp>
+#include <kunci/engine/scripts/shared_scripts.hpp>
 #include <kunci/testing/simulation/timeline.hpp>
 
 #include <array>

@@ -5,8 +5,8 @@
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/scripts/script.hpp>
 #include <kunci/fencing_token.hpp>
-#include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <chrono>

@@ -3,8 +3,8 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/scripts/script.hpp>
 #include <kunci/error.hpp>
-#include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <cstdint>

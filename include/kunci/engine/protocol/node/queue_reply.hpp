@@ -4,8 +4,8 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/algo.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
-#include <kunci/scripts/script.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <cstdint>

@@ -6,10 +6,10 @@
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/scripts/fencing_scripts.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
-#include <kunci/scripts/shared_scripts.hpp>
+#include <kunci/engine/scripts/fencing_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/shared_scripts.hpp>
 #include <kunci/time.hpp>
 
 #include <chrono>

@@ -5,8 +5,8 @@
 #include <kunci/engine/protocol/node/dialect.hpp>
 #include <kunci/engine/protocol/node/script_errors.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/errc.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
 
 #include <atomic>
 #include <cstdint>

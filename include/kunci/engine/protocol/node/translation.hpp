@@ -10,13 +10,13 @@
 #include <kunci/engine/protocol/node/script_errors.hpp>
 #include <kunci/engine/protocol/node/server_facts.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/scripts/fencing_scripts.hpp>
+#include <kunci/engine/scripts/holders_script.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
+#include <kunci/engine/scripts/shared_scripts.hpp>
 #include <kunci/errc.hpp>
-#include <kunci/scripts/fencing_scripts.hpp>
-#include <kunci/scripts/holders_script.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
-#include <kunci/scripts/script.hpp>
-#include <kunci/scripts/shared_scripts.hpp>
 
 #include <array>
 #include <cstddef>

@@ -9,10 +9,10 @@
 #include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/node/script_errors.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/scripts/fencing_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
 #include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
-#include <kunci/scripts/fencing_scripts.hpp>
-#include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <charconv>

@@ -12,8 +12,8 @@
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/queries/holders_answer.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
+#include <kunci/engine/scripts/holders_script.hpp>
 #include <kunci/lock_holders.hpp>
-#include <kunci/scripts/holders_script.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

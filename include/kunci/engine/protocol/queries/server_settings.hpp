@@ -8,8 +8,8 @@
 #include <kunci/detail/printable.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/scripts/script.hpp>
-#include <kunci/scripts/settings_script.hpp>
+#include <kunci/engine/scripts/script.hpp>
+#include <kunci/engine/scripts/settings_script.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

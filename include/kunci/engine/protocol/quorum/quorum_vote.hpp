@@ -14,8 +14,8 @@
 #include <kunci/engine/protocol/quorum/votes.hpp>
 #include <kunci/engine/protocol/refresh/refresh_plan.hpp>
 #include <kunci/engine/protocol/vote.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/engine/token_state/key_on_nodes.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

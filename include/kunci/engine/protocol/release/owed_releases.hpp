@@ -7,8 +7,8 @@
 #include <kunci/engine/protocol/node/lease_states.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/release/release_schedule.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/engine/token_state/key_on_nodes.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/time.hpp>
 
 #include <cstddef>

@@ -3,8 +3,8 @@
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
-#include <kunci/scripts/group_functions.hpp>
-#include <kunci/scripts/script.hpp>
+#include <kunci/engine/scripts/group_functions.hpp>
+#include <kunci/engine/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

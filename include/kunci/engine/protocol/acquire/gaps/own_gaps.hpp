@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/scripts/queue_functions.hpp>
-#include <kunci/scripts/script.hpp>
+#include <kunci/engine/scripts/queue_functions.hpp>
+#include <kunci/engine/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <chrono>

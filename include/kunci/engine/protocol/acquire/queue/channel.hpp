@@ -5,8 +5,8 @@
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/scripts/queue_functions.hpp>
-#include <kunci/scripts/sha1.hpp>
+#include <kunci/engine/scripts/queue_functions.hpp>
+#include <kunci/engine/scripts/sha1.hpp>
 
 #include <cstddef>
 #include <optional>

@@ -4,7 +4,7 @@
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
-#include <kunci/scripts/queue_functions.hpp>
+#include <kunci/engine/scripts/queue_functions.hpp>
 #include <kunci/time.hpp>
 
 #include <optional>

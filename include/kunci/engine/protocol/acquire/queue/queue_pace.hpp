@@ -2,8 +2,8 @@
 
 #include <kunci/detail/jitter.hpp>
 #include <kunci/engine/protocol/node/queue_reply.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
-#include <kunci/scripts/script.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

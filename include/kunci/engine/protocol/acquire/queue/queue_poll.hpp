@@ -5,8 +5,8 @@
 #include <kunci/engine/protocol/node/queue_reply.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/scripts/script.hpp>
 #include <kunci/errc.hpp>
-#include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <cstdint>

@@ -1,8 +1,8 @@
 #pragma once
 
-#include <kunci/scripts/group_functions.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/script.hpp>
+#include <kunci/engine/scripts/group_functions.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
 
 namespace kunci::scripts {
 

@@ -1,8 +1,8 @@
 #pragma once
 
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_functions.hpp>
-#include <kunci/scripts/script.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/queue_functions.hpp>
+#include <kunci/engine/scripts/script.hpp>
 
 // The scripts by which a waiter joins the queue of a lock, and a holder passes the lock on to it.
 

@@ -1,11 +1,11 @@
 #pragma once
 
-#include <kunci/scripts/fencing_scripts.hpp>
-#include <kunci/scripts/group_functions.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_functions.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
-#include <kunci/scripts/script.hpp>
+#include <kunci/engine/scripts/fencing_scripts.hpp>
+#include <kunci/engine/scripts/group_functions.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/queue_functions.hpp>
+#include <kunci/engine/scripts/queue_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
 
 // The scripts for a lock that has several holders. Their replies have the forms of those for one holder.
 //

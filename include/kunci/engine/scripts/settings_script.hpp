@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/scripts/script.hpp>
+#include <kunci/engine/scripts/script.hpp>
 
 namespace kunci::scripts {
 

@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/script.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
 
 // The scripts for fencing tokens. Lua numbers represent integers below 2^53 exactly. The scripts format them
 // with '%.0f', because Lua's default format would give 1.7e+15. They spell keys as those of lock_scripts.hpp do.

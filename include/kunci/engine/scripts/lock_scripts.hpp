@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/scripts/script.hpp>
-#include <kunci/scripts/sha1.hpp>
+#include <kunci/engine/scripts/script.hpp>
+#include <kunci/engine/scripts/sha1.hpp>
 
 #include <cstdint>
 #include <string_view>

@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
 
 #include <string_view>
 

@@ -1,8 +1,8 @@
 #pragma once
 
-#include <kunci/scripts/group_functions.hpp>
-#include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/script.hpp>
+#include <kunci/engine/scripts/group_functions.hpp>
+#include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/engine/scripts/script.hpp>
 
 // The scripts by which a `LockAdmin` identifies a tenure, and breaks it. Those that an exclusive lock needs write their
 // key as KEYS[1] in each call, because some proxies refuse any other script.
