@@ -1,4 +1,4 @@
-#include <kunci/engine/protocol/release/echo_pace.hpp>
+#include <kunci/engine/protocol/release/follow_up_pace.hpp>
 #include <kunci/engine/protocol/release/release_queue.hpp>
 
 #include "support/lease_script.hpp"

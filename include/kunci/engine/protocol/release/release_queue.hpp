@@ -9,7 +9,7 @@
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/quorum/silent_nodes.hpp>
-#include <kunci/engine/protocol/release/echo_pace.hpp>
+#include <kunci/engine/protocol/release/follow_up_pace.hpp>
 #include <kunci/engine/protocol/release/release_schedule.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/time.hpp>
