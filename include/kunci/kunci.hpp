@@ -53,8 +53,7 @@
 /// |------------|-------------------------------------------------------------------------------|
 /// | `detail/`  | small helpers, and what differs between systems                               |
 /// | `impl/`    | the private parts of the public classes                                       |
-/// | `scripts/` | the Lua scripts, which the engine sends and the model Redis recognises        |
-/// | `engine/`  | the state machines, what runs them, and the Redis client                      |
+/// | `engine/`  | the state machines, what runs them, the Lua scripts, and the Redis client     |
 
 /// \file
 /// Provides `kunci::DistributedLock`, `kunci::Redlock`, `kunci::make_lock_client()`, `kunci::FencedStore`,

@@ -20,16 +20,16 @@ namespace kunci::test {
 class Peer {
   public:
     /// What it says; nothing, if that is not set.
-    struct Manners {
+    struct Behaviour {
         std::string greeting = {};
         std::string answer = {};         ///< To the first bytes.
         std::string answer_to_tls = {};  ///< If those are TLS.
         bool listens = true;             ///< Before it hangs up.
     };
 
-    explicit Peer(std::string answer) : Peer{Manners{.answer = std::move(answer)}} {}
-    explicit Peer(Manners manners)
-        : manners_{std::move(manners)},
+    explicit Peer(std::string answer) : Peer{Behaviour{.answer = std::move(answer)}} {}
+    explicit Peer(Behaviour behaviour)
+        : behaviour_{std::move(behaviour)},
           stop_{::eventfd(0, EFD_CLOEXEC)},
           listener_{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)},
           port_{listen_on_loopback(listener_)} {
@@ -61,11 +61,11 @@ class Peer {
         while (wait_for(listener_)) {
             const int fd = ::accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC);
             ++accepted_;
-            say(fd, manners_.greeting);
+            say(fd, behaviour_.greeting);
             std::array<char, 4096> heard{};
-            if (manners_.listens && wait_for(fd) && ::recv(fd, heard.data(), heard.size(), 0) > 0) {
+            if (behaviour_.listens && wait_for(fd) && ::recv(fd, heard.data(), heard.size(), 0) > 0) {
                 constexpr char tls_handshake = 0x16;
-                say(fd, heard[0] == tls_handshake ? manners_.answer_to_tls : manners_.answer);
+                say(fd, heard[0] == tls_handshake ? behaviour_.answer_to_tls : behaviour_.answer);
             }
             ::close(fd);
         }
@@ -75,7 +75,7 @@ class Peer {
         ::send(fd, words.data(), words.size(), MSG_NOSIGNAL);
     }
 
-    const Manners manners_;
+    const Behaviour behaviour_;
     const int stop_;
     const int listener_;
     const int port_;

@@ -7,8 +7,8 @@
 #include <kunci/hiredis.hpp>
 
 #include "../answers.hpp"
+#include "examined_server.hpp"
 #include "findings.hpp"
-#include "patient.hpp"
 
 #include <chrono>
 #include <optional>
@@ -25,7 +25,7 @@ namespace kunci::command {
 /// any shard.
 class BalancerCheck {
   public:
-    explicit BalancerCheck(const Patient& patient) : patient_{patient} {}
+    explicit BalancerCheck(const ExaminedServer& examined) : examined_{examined} {}
 
     /// Returns nothing if all connections have led to the same keys. Call it once.
     [[nodiscard]] std::optional<Finding> run() {
@@ -51,7 +51,7 @@ class BalancerCheck {
         const TimePoint expiry = SteadyClock::now() + ttl;
         bool has_replica = false;
         // Only those that have got the key stay open, because a hosted server may allow few clients.
-        HiredisConnection connection = patient_.connect_apart();
+        HiredisConnection connection = examined_.connect_apart();
         for (int i = 0; i < connections; ++i) {
             const Reply reply =
                 ask(connection, timeout(), {"SET", key_, "probe", "NX", "PX", std::to_string(ttl.count())});
@@ -61,7 +61,7 @@ class BalancerCheck {
             }
             has_replica = has_replica || is_error(reply, "READONLY");
             if (reply.is(Reply::Kind::status)) {
-                holders_.push_back(std::exchange(connection, patient_.connect_apart()));
+                holders_.push_back(std::exchange(connection, examined_.connect_apart()));
             } else {
                 connection.reconnect();
             }
@@ -96,11 +96,11 @@ class BalancerCheck {
         }
     }
 
-    [[nodiscard]] TimeSpan timeout() const { return patient_.options().client.operation_timeout; }
+    [[nodiscard]] TimeSpan timeout() const { return examined_.options().client.operation_timeout; }
 
-    const Patient& patient_;
+    const ExaminedServer& examined_;
     // The other checks have another key, in case this one cannot be deleted.
-    const std::string key_ = std::string{patient_.lock_key()} + '0';
+    const std::string key_ = std::string{examined_.lock_key()} + '0';
     std::vector<HiredisConnection> holders_;
 };
 

@@ -3,8 +3,8 @@
 // The check of `kunci doctor` that the server's certificate is verified.
 
 #include "../flag_names.hpp"
+#include "examined_server.hpp"
 #include "findings.hpp"
-#include "patient.hpp"
 
 #include <optional>
 #include <string>
@@ -12,8 +12,8 @@
 namespace kunci::command {
 
 /// A certificate that fails the verification needs no finding here: the server is not reachable then.
-[[nodiscard]] inline std::optional<Finding> check_certificate(const Patient& patient) {
-    if (!patient.options().connection.tls_dangerously_accept_anybody) return std::nullopt;
+[[nodiscard]] inline std::optional<Finding> check_certificate(const ExaminedServer& examined) {
+    if (!examined.options().connection.tls_dangerously_accept_anybody) return std::nullopt;
     return Finding{Grade::warn, "certificate", "not verified: anybody on the network can pose as the server",
                    "if you can get the certificate of its authority, use --tls-ca-file and --tls-server-name "
                    "in place of " +

@@ -11,8 +11,8 @@
 #include "../url_text.hpp"
 #include "cluster_survey.hpp"
 #include "cluster_view.hpp"
+#include "examined_server.hpp"
 #include "findings.hpp"
-#include "patient.hpp"
 
 #include <algorithm>
 #include <optional>

@@ -8,9 +8,9 @@
 #include "../messages.hpp"
 #include "../url_text.hpp"
 #include "cluster_view.hpp"
+#include "examined_server.hpp"
 #include "findings.hpp"
 #include "info_checks.hpp"
-#include "patient.hpp"
 #include "replica_checks.hpp"
 
 #include <algorithm>
@@ -25,16 +25,16 @@
 namespace kunci::command {
 
 /// Returns "write URL", with this node and some masters as the seeds.
-[[nodiscard]] inline std::string cluster_url_advice(Patient& patient, const Info& info) {
+[[nodiscard]] inline std::string cluster_url_advice(ExaminedServer& examined, const Info& info) {
     constexpr std::size_t enough_seeds = 3;
-    const RedisUrl url = patient.url();
+    const RedisUrl url = examined.url();
     std::vector<HostAndPort> seeds{url.is_unix_socket()
                                        ? HostAndPort{"HOST", number_or_zero<std::uint16_t>(info["tcp_port"])}
                                        : HostAndPort{url.host, url.port}};
-    const cluster::Answer table = table_in(patient.ask({"CLUSTER", "SLOTS"}), seeds.front().host);
+    const cluster::Answer table = table_in(examined.ask({"CLUSTER", "SLOTS"}), seeds.front().host);
     const Layout* layout = std::get_if<Layout>(&table);
     for (const HostAndPort& each : masters_in(layout != nullptr ? *layout : Layout{})) {
-        const HostAndPort seed = dialled(each, patient.options());
+        const HostAndPort seed = dialled(each, examined.options());
         if (seed != seeds.front() && seeds.size() < enough_seeds) seeds.push_back(seed);
     }
     return "write " + advised_url(url, "+cluster", seeds) + db_path(url);
@@ -43,12 +43,12 @@ namespace kunci::command {
 /// Checks that a node that a URL without "+cluster" leads to serves every lock. It does if it has all slots,
 /// or if the key prefix puts all locks into one of its slots. Every run tries the same keys, so the result is
 /// repeatable.
-[[nodiscard]] inline Finding check_single_node(Patient& patient, const Info& info) {
-    const std::string advice = cluster_url_advice(patient, info);
+[[nodiscard]] inline Finding check_single_node(ExaminedServer& examined, const Info& info) {
+    const std::string advice = cluster_url_advice(examined, info);
     constexpr int keys = 64;
     for (int i = 0; i < keys; ++i) {
-        const std::string key = patient.options().client.key_prefix + "kunci-doctor:" + std::to_string(i);
-        const Reply reply = patient.ask({"GET", key});
+        const std::string key = examined.options().client.key_prefix + "kunci-doctor:" + std::to_string(i);
+        const Reply reply = examined.ask({"GET", key});
         if (is_error(reply, "NOPERM"))
             return {Grade::warn, "cluster", "a node of a cluster; its slots could not be tried", advice};
         if (is_error(reply, "CLUSTERDOWN")) {
@@ -89,11 +89,11 @@ namespace kunci::command {
 }
 
 /// Each master must be asked, because only the two that take part know of a move.
-[[nodiscard]] inline std::optional<Finding> check_moves(Patient& patient) {
-    const Reply nodes = patient.ask({"CLUSTER", "NODES"});
+[[nodiscard]] inline std::optional<Finding> check_moves(ExaminedServer& examined) {
+    const Reply nodes = examined.ask({"CLUSTER", "NODES"});
     if (!nodes.is(Reply::Kind::string)) {
         return Finding{Grade::warn, "moving", "not known whether a slot is half moved",
-                       is_error(nodes, "NOPERM") ? grant(patient.url().user, " +cluster|nodes") : ""};
+                       is_error(nodes, "NOPERM") ? grant(examined.url().user, " +cluster|nodes") : ""};
     }
     const std::vector<std::string> slots = half_moved_slots(nodes.text());
     if (slots.empty()) return std::nullopt;

@@ -8,9 +8,9 @@
 #include "balancer_check.hpp"
 #include "certificate_check.hpp"
 #include "cluster_node_checks.hpp"
+#include "examined_server.hpp"
 #include "findings.hpp"
 #include "info_checks.hpp"
-#include "patient.hpp"
 #include "queue_check.hpp"
 #include "replica_checks.hpp"
 #include "rights_check.hpp"
@@ -32,10 +32,10 @@ namespace kunci::command {
 /// Runs the checks on one server, in order. Skips the checks whose result would be misleading on that server.
 class Examination {
   public:
-    /// The arguments are those of `Patient`.
+    /// The arguments are those of `ExaminedServer`.
     Examination(const std::string& url, const ServerOptions& servers,
                 std::optional<ClusterShare> share = std::nullopt)
-        : patient_{url, servers, std::move(share)} {}
+        : examined_{url, servers, std::move(share)} {}
 
     /// Turns an exception into a finding, so that a failure does not hide the findings on other servers.
     [[nodiscard]] Diagnosis examine() {
@@ -46,105 +46,105 @@ class Examination {
         } catch (const std::exception& error) {
             give_up(error.what(), "");
         }
-        diagnosis_.address = patient_.address();  // only now does it name the master of a Sentinel URL
+        diagnosis_.address = examined_.address();  // only now does it name the master of a Sentinel URL
         return diagnosis_;
     }
 
   private:
     /// Checks the sentinels, and returns true if they name a master.
     [[nodiscard]] bool finds_master() {
-        const ServerOptions& options = patient_.options();
-        const SentinelChecks checks{patient_.url(), options, ask_sentinels(patient_.url(), options)};
+        const ServerOptions& options = examined_.options();
+        const SentinelChecks checks{examined_.url(), options, ask_sentinels(examined_.url(), options)};
         diagnosis_.findings = checks.run();
         if (!checks.has_master() && !checks.is_split()) diagnosis_.error = diagnosis_.findings.front().found;
         return checks.has_master();
     }
 
     void run_checks() {
-        add(check_round_trip(patient_));
-        add(check_certificate(patient_));
+        add(check_round_trip(examined_));
+        add(check_certificate(examined_));
         const std::optional<Info> info = ask_for_info();
         if (info) {
             diagnosis_.run_id = (*info)["run_id"];
             add(check_version(*info));
             add(check_atomicity(*info));
-            if (info->is_sentinel()) return add(check_sentinel_role(patient_, *info));
+            if (info->is_sentinel()) return add(check_sentinel_role(examined_, *info));
         }
         if (is_behind_balancer()) return;
         if (info) {
             check_replication(*info);
             add(check_eviction(*info));
-            add(check_persistence(patient_, *info));
+            add(check_persistence(examined_, *info));
         }
-        add(check_uptime(patient_));
-        add(check_clock(patient_));
+        add(check_uptime(examined_));
+        add(check_clock(examined_));
         const bool is_replica = info && info->is_replica();
-        if (patient_.is_cluster_master()) {
-            add(check_moves(patient_));
+        if (examined_.is_cluster_master()) {
+            add(check_moves(examined_));
         } else if (info && info->is_cluster_node() && !is_replica) {
-            if (!passes(check_single_node(patient_, *info))) return;
+            if (!passes(check_single_node(examined_, *info))) return;
         }
         if (!is_replica && locks_without_scripts()) return;
-        if (!has_rights(is_replica) || is_replica || !patient_.keeps_locks()) return;
+        if (!has_rights(is_replica) || is_replica || !examined_.keeps_locks()) return;
         try_locks(info.value_or(Info{}));
-        for (const Finding& finding : check_optional_rights(patient_)) add(finding);
-        add(check_database(patient_));
+        for (const Finding& finding : check_optional_rights(examined_)) add(finding);
+        add(check_database(examined_));
     }
 
     /// Behind a balancer, each further check would tell of whichever server its connection has met. Sentinels and the
     /// nodes of a cluster name the master itself.
     [[nodiscard]] bool is_behind_balancer() {
-        if (has_sentinels_ || patient_.is_cluster_master()) return false;
-        const std::optional<Finding> finding = BalancerCheck{patient_}.run();
+        if (has_sentinels_ || examined_.is_cluster_master()) return false;
+        const std::optional<Finding> finding = BalancerCheck{examined_}.run();
         return finding && !passes(*finding);
     }
 
     void try_locks(const Info& info) {
-        Finding locks = check_locks(patient_);
+        Finding locks = check_locks(examined_);
         if (locks.grade != Grade::ok) return add(locks);
-        const std::optional<Finding> sharing = check_sharing(patient_);
+        const std::optional<Finding> sharing = check_sharing(examined_);
         if (!sharing) locks.found += ", and shared";
         add(locks);
-        add(check_queue(patient_, info));
+        add(check_queue(examined_, info));
         add(sharing);
     }
 
     void check_replication(const Info& info) {
-        const auto wanted = static_cast<std::size_t>(patient_.options().connection.acknowledged_by);
+        const auto wanted = static_cast<std::size_t>(examined_.options().connection.acknowledged_by);
         const bool has_successor =
-            has_sentinels_ || (patient_.is_cluster_master() && replicas_online(info) > 0);
+            has_sentinels_ || (examined_.is_cluster_master() && replicas_online(info) > 0);
         const bool expects_failover = (has_successor || wanted > 0) && !info.is_replica();
         Finding role = check_role(info, expects_failover);
         if (info.is_replica() && info.is_cluster_node()) role.advice = advice_on_cluster_replica(info);
         add(role);
-        if (patient_.is_cluster_master() && !info.is_replica()) add(check_successors(info));
+        if (examined_.is_cluster_master() && !info.is_replica()) add(check_successors(info));
         if (expects_failover) add(check_acknowledgement(info, wanted));
-        if (has_sentinels_) add(check_lone_master(patient_, info));
+        if (has_sentinels_) add(check_lone_master(examined_, info));
         add(check_min_replicas(info));
     }
 
     [[nodiscard]] std::string advice_on_cluster_replica(const Info& info) {
-        if (patient_.is_cluster_master()) return "a failover may be under way: try again in ten seconds";
-        return cluster_url_advice(patient_, info);
+        if (examined_.is_cluster_master()) return "a failover may be under way: try again in ten seconds";
+        return cluster_url_advice(examined_, info);
     }
 
     [[nodiscard]] std::string advice_on(const Error& error) const {
         if (has_sentinels_) return remedy_for_master(error, "sentinels");
-        if (patient_.is_cluster_master()) return remedy_for_master(error, "nodes");
+        if (examined_.is_cluster_master()) return remedy_for_master(error, "nodes");
         if (text_of(error).find("not allowed in cluster mode") != std::string::npos) {
-            const RedisUrl url = patient_.url();
+            const RedisUrl url = examined_.url();
             return "this cluster has only db 0: write " +
                    advised_url(url, "+cluster", {{url.is_unix_socket() ? "HOST" : url.host, url.port}});
         }
-        return advice_if_sentinel(patient_, error).value_or(remedy(error));
+        return advice_if_sentinel(examined_, error).value_or(remedy(error));
     }
 
     [[nodiscard]] std::optional<Info> ask_for_info() {
-        const Reply reply = patient_.ask({"INFO"});
+        const Reply reply = examined_.ask({"INFO"});
         if (!reply.is(Reply::Kind::error)) return Info{reply.text()};
         const std::string unchecked = ": version, role, eviction and persistence are not checked";
         if (is_error(reply, "NOPERM")) {
-            add(Finding{Grade::warn, "info", "forbidden" + unchecked, grant(patient_.url().user, " +info")});
+            add(Finding{Grade::warn, "info", "forbidden" + unchecked, grant(examined_.url().user, " +info")});
         } else {
             add(Finding{Grade::warn, "info", "not known" + unchecked});
         }
@@ -153,18 +153,18 @@ class Examination {
 
     /// Must come before the check of the rights, which leaves its key behind if the user lacks DEL.
     [[nodiscard]] bool locks_without_scripts() {
-        const std::optional<Finding> finding = check_locks_without_scripts(patient_);
+        const std::optional<Finding> finding = check_locks_without_scripts(examined_);
         if (!finding) return false;
         add(finding);
-        if (patient_.is_cluster_master()) add(RightsCheck{patient_}.run_for_cluster());
-        if (patient_.keeps_locks())
+        if (examined_.is_cluster_master()) add(RightsCheck{examined_}.run_for_cluster());
+        if (examined_.keeps_locks())
             add(Finding{Grade::ok, "locks", "acquired, refreshed and released by the server's own commands"});
         return true;
     }
 
     [[nodiscard]] bool has_rights(bool is_replica) {
         bool has_all = true;
-        for (const Finding& finding : RightsCheck{patient_}.run(is_replica))
+        for (const Finding& finding : RightsCheck{examined_}.run(is_replica))
             has_all = passes(finding) && has_all;
         return has_all;
     }
@@ -182,8 +182,8 @@ class Examination {
         add(Finding{Grade::bad, "reachable", why, advice});
     }
 
-    Patient patient_;
-    const bool has_sentinels_ = patient_.url().is_sentinel();
+    ExaminedServer examined_;
+    const bool has_sentinels_ = examined_.url().is_sentinel();
     Diagnosis diagnosis_;
 };
 

@@ -5,9 +5,9 @@
 #include <kunci/detail/whole_number.hpp>
 
 #include "../answers.hpp"
+#include "examined_server.hpp"
 #include "findings.hpp"
 #include "info_checks.hpp"
-#include "patient.hpp"
 
 #include <algorithm>
 #include <cstddef>
@@ -50,7 +50,7 @@ namespace kunci::command {
             "bring the replicas back, or use --acknowledged-by " + std::to_string(online) + " until then"};
 }
 
-[[nodiscard]] inline Finding check_lone_master(Patient& patient, const Info& info) {
+[[nodiscard]] inline Finding check_lone_master(ExaminedServer& examined, const Info& info) {
     const char* const check = "min-replicas";
     if (!info.has_min_replicas()) {
         return {Grade::warn, check, "not set: a master that its replicas have left still accepts writes",
@@ -59,7 +59,7 @@ namespace kunci::command {
                                    "on the master and on each replica")};
     }
     const std::optional<std::size_t> wanted =
-        detail::whole_number<std::size_t>(patient.setting("min-replicas-to-write"));
+        detail::whole_number<std::size_t>(examined.setting("min-replicas-to-write"));
     // The server counts only the replicas within min-replicas-max-lag. One that has stalled is still online.
     const auto in_sync = number_or_zero<std::size_t>(info["min_slaves_good_slaves"]);
     const std::string found = "set to " + (wanted ? std::to_string(*wanted) : "an unknown number") +

@@ -7,8 +7,8 @@
 #include <kunci/connection/server_error.hpp>
 #include <kunci/errc.hpp>
 
+#include "examined_server.hpp"
 #include "findings.hpp"
-#include "patient.hpp"
 #include "script_refusals.hpp"
 
 #include <optional>
@@ -23,28 +23,28 @@ namespace kunci::command {
 /// lacks (the finding "commands").
 class RightsCheck {
   public:
-    explicit RightsCheck(Patient& patient) : patient_{patient} {}
+    explicit RightsCheck(ExaminedServer& examined) : examined_{examined} {}
 
     [[nodiscard]] Findings run(bool is_replica) {
-        const std::string_view lock = patient_.lock_key();
-        const std::string_view counter = patient_.counter_key();
+        const std::string_view lock = examined_.lock_key();
+        const std::string_view counter = examined_.counter_key();
         probe("+set", locks_, {"SET", lock, "probe", "NX", "PX", "10000"});
         probe("+get", locks_, {"GET", lock});
         probe("+pttl", locks_, {"PTTL", lock});
         probe("+pexpire", locks_, {"PEXPIRE", lock, "10000"});
         probe("+del", locks_, {"DEL", lock});
-        note("+eval", "", "EVAL", run_empty_script(patient_));
+        note("+eval", "", "EVAL", run_empty_script(examined_));
         // Only scripts need TIME, so a proxy may lack it.
-        if (is_error(patient_.ask({"TIME"}), "NOPERM")) refused_.insert("+time");
+        if (is_error(examined_.ask({"TIME"}), "NOPERM")) refused_.insert("+time");
         probe("+get", fences_, {"GET", counter});
         probe("+set", fences_, {"SET", counter, "0", "PX", "10000"});
         probe("+del", fences_, {"DEL", counter});
         // A replica refuses WAIT, whatever the rights are.
-        if (patient_.options().connection.acknowledged_by > 0 && !is_replica)
+        if (examined_.options().connection.acknowledged_by > 0 && !is_replica)
             probe("+wait", "", {"WAIT", "0", "1"});
-        if (patient_.is_cluster_master()) probe_cluster();
+        if (examined_.is_cluster_master()) probe_cluster();
         // EVALSHA is optional: it only saves bytes. It is reported as missing only together with EVAL.
-        if (refused_.contains("+eval") && is_error(patient_.ask({"EVALSHA", "none", "0"}), "NOPERM")) {
+        if (refused_.contains("+eval") && is_error(examined_.ask({"EVALSHA", "none", "0"}), "NOPERM")) {
             refused_.insert("+evalsha");
         }
         return findings();
@@ -67,7 +67,7 @@ class RightsCheck {
     /// Tries one command. `keys` is the ACL key pattern that the command needs, or empty if it has no key.
     void probe(const std::string& right, const std::string& keys,
                const std::vector<std::string_view>& command) {
-        note(right, keys, command.front(), patient_.ask(command));
+        note(right, keys, command.front(), examined_.ask(command));
     }
 
     void note(const std::string& right, const std::string& keys, std::string_view name, const Reply& reply) {
@@ -98,7 +98,7 @@ class RightsCheck {
         refused_.merge(unproven_);
         if (!refused_.empty()) {
             const std::string rights = listed(refused_);
-            all.push_back({Grade::bad, "rights", "missing:" + rights, grant(patient_.url().user, rights)});
+            all.push_back({Grade::bad, "rights", "missing:" + rights, grant(examined_.url().user, rights)});
         }
         if (all.empty()) all.push_back({Grade::ok, "rights", "all that locks and fencing tokens need"});
         return all;
@@ -121,8 +121,8 @@ class RightsCheck {
         return text;
     }
 
-    Patient& patient_;
-    const std::string locks_ = '~' + patient_.options().client.key_prefix + '*';
+    ExaminedServer& examined_;
+    const std::string locks_ = '~' + examined_.options().client.key_prefix + '*';
     const std::string fences_ = "~fence*";
     std::set<std::string> unproven_{locks_, fences_};  // key patterns that no probe has been able to use yet
     std::set<std::string> refused_;

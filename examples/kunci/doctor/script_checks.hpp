@@ -4,8 +4,8 @@
 
 #include <kunci/kunci.hpp>
 
+#include "examined_server.hpp"
 #include "findings.hpp"
-#include "patient.hpp"
 #include "script_refusals.hpp"
 #include "trial_checks.hpp"
 
@@ -15,16 +15,16 @@
 namespace kunci::command {
 
 /// Returns a finding only if scripts are refused and a lock works all the same, by the server's own commands.
-[[nodiscard]] inline std::optional<Finding> check_locks_without_scripts(Patient& patient) {
-    const Reply refusal = run_empty_script(patient);
+[[nodiscard]] inline std::optional<Finding> check_locks_without_scripts(ExaminedServer& examined) {
+    const Reply refusal = run_empty_script(examined);
     if (!refusal.is(Reply::Kind::error)) return std::nullopt;
     // With EVALSHA alone, a lock may work just as long as the server has cached the scripts of others.
-    if (is_error(patient.ask({"EVALSHA", "none", "0"}), "NOSCRIPT")) return std::nullopt;
+    if (is_error(examined.ask({"EVALSHA", "none", "0"}), "NOSCRIPT")) return std::nullopt;
     try {
-        DistributedLock locks{patient.connect_again(), patient.options().client};
-        run_trial(locks, patient.lock_name(), false);
+        DistributedLock locks{examined.connect_again(), examined.options().client};
+        run_trial(locks, examined.lock_name(), false);
     } catch (const Error&) {
-        patient.ask({"DEL", patient.lock_key()});
+        examined.ask({"DEL", examined.lock_key()});
         return std::nullopt;
     }
     const bool is_forbidden = is_error(refusal, "NOPERM");
@@ -35,7 +35,7 @@ namespace kunci::command {
                        ": there are no fencing tokens, no shared locks, no --once-per and no history, "
                        "and waiters poll",
                    "use kunci run --no-fencing, or " +
-                       (is_forbidden ? grant(patient.url().user, rights) : "switch scripts on")};
+                       (is_forbidden ? grant(examined.url().user, rights) : "switch scripts on")};
 }
 
 }  // namespace kunci::command

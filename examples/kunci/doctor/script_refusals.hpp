@@ -8,7 +8,7 @@
 
 #include "../answers.hpp"
 #include "../error_text.hpp"
-#include "patient.hpp"
+#include "examined_server.hpp"
 
 #include <cstddef>
 #include <initializer_list>
@@ -19,7 +19,7 @@
 
 namespace kunci::command {
 
-/// Commands, each with its arguments. The first argument, if there is one, is the patient's lock key.
+/// Commands, each with its arguments. The first argument, if there is one, is the examined server's lock key.
 using Probes = std::vector<std::vector<std::string_view>>;
 
 /// What is refused in a script, and the way out.
@@ -35,10 +35,10 @@ struct ScriptRefusal {
 
 /// Returns the reply to a script that does nothing. Some proxies need a key to choose a node. The first try has
 /// none, so that NOPERM is about EVAL itself.
-[[nodiscard]] inline Reply run_empty_script(Patient& patient) {
-    Reply reply = patient.ask({"EVAL", "return 1", "0"});
+[[nodiscard]] inline Reply run_empty_script(ExaminedServer& examined) {
+    Reply reply = examined.ask({"EVAL", "return 1", "0"});
     if (!reply.is(Reply::Kind::error) || is_error(reply, "NOPERM")) return reply;
-    return patient.ask({"EVAL", "return 1", "1", patient.lock_key()});
+    return examined.ask({"EVAL", "return 1", "1", examined.lock_key()});
 }
 
 /// Whether `reply` is an error for which the library gives `hint`.
@@ -49,10 +49,10 @@ struct ScriptRefusal {
 
 /// Returns a refusal if a proxy objects to the text of one of `texts`. None of their commands runs.
 [[nodiscard]] inline std::optional<ScriptRefusal> refusal_of_texts(
-    Patient& patient, std::initializer_list<std::string_view> texts) {
+    ExaminedServer& examined, std::initializer_list<std::string_view> texts) {
     for (const std::string_view text : texts) {
         const std::string idle = "if KEYS[1] then return 1 end\n" + std::string{text};
-        const Reply reply = patient.ask({"EVAL", idle, "1", patient.lock_key()});
+        const Reply reply = examined.ask({"EVAL", idle, "1", examined.lock_key()});
         if (!calls_for(detail::scripts_are_checked, reply)) continue;
         return refusal_by_proxy(reply.text());
     }
@@ -60,27 +60,27 @@ struct ScriptRefusal {
 }
 
 /// Returns a refusal that names each of `probes` that a script cannot send. The server's own error names none.
-[[nodiscard]] inline std::optional<ScriptRefusal> refusal_of_commands(Patient& patient,
+[[nodiscard]] inline std::optional<ScriptRefusal> refusal_of_commands(ExaminedServer& examined,
                                                                       const Probes& probes) {
     // The key is a string, so a command for another type fails, and writes nothing.
-    patient.ask({"SET", patient.lock_key(), "probe", "PX", "10000"});
+    examined.ask({"SET", examined.lock_key(), "probe", "PX", "10000"});
     std::string names;
     for (const auto& probe : probes) {
         std::string script = "return redis.call('" + std::string{probe.front()} + '\'';
         for (std::size_t i = 1; i < probe.size(); ++i)
             script += i == 1 ? ", KEYS[1]" : ", '" + std::string{probe[i]} + '\'';
-        const Reply reply = patient.ask({"EVAL", script + ')', "1", patient.lock_key()});
+        const Reply reply = examined.ask({"EVAL", script + ')', "1", examined.lock_key()});
         if (calls_for(detail::script_lacks_command, reply)) names += ' ' + std::string{probe.front()};
     }
-    patient.ask({"DEL", patient.lock_key()});
+    examined.ask({"DEL", examined.lock_key()});
     if (names.empty()) return std::nullopt;
     return ScriptRefusal{"scripts cannot use:" + names, "let scripts use that (see rename-command)"};
 }
 
 /// Returns the refusal that has caused `error`, if one has. `probes`: the commands of the scripts that were tried.
-[[nodiscard]] inline std::optional<ScriptRefusal> refusal_behind(const Error& error, Patient& patient,
+[[nodiscard]] inline std::optional<ScriptRefusal> refusal_behind(const Error& error, ExaminedServer& examined,
                                                                  const Probes& probes) {
-    if (says(error, detail::script_lacks_command)) return refusal_of_commands(patient, probes);
+    if (says(error, detail::script_lacks_command)) return refusal_of_commands(examined, probes);
     const std::string text = text_of(error);
     const std::size_t hint = text.find(detail::scripts_are_checked);
     if (hint == std::string::npos) return std::nullopt;

@@ -8,9 +8,9 @@
 #include "../answers.hpp"
 #include "../servers.hpp"
 #include "../url_text.hpp"
+#include "examined_server.hpp"
 #include "findings.hpp"
 #include "info_checks.hpp"
-#include "patient.hpp"
 #include "sentinel_view.hpp"
 
 #include <cstdint>
@@ -49,10 +49,10 @@ namespace kunci::command {
 }
 
 /// The finding for a sentinel that has accepted the login of the URL.
-[[nodiscard]] inline Finding check_sentinel_role(Patient& patient, const Info& info) {
-    std::string advice = url_advice(patient.url(), patient.options(), info,
-                                    [&](const auto& words) { return patient.ask(words); });
-    if (patient.url().has_credentials()) {
+[[nodiscard]] inline Finding check_sentinel_role(ExaminedServer& examined, const Info& info) {
+    std::string advice = url_advice(examined.url(), examined.options(), info,
+                                    [&](const auto& words) { return examined.ask(words); });
+    if (examined.url().has_credentials()) {
         advice +=
             " with the master's login, and put the sentinels' into KUNCI_SENTINEL_USER and "
             "KUNCI_SENTINEL_PASSWORD";
@@ -62,12 +62,12 @@ namespace kunci::command {
 
 /// Returns advice if the login has failed with `error` because the server is a sentinel. A sentinel refuses
 /// SELECT, and usually the master's password. The sentinels' password is not sent: this may be any server.
-[[nodiscard]] inline std::optional<std::string> advice_if_sentinel(const Patient& patient,
+[[nodiscard]] inline std::optional<std::string> advice_if_sentinel(const ExaminedServer& examined,
                                                                    const Error& error) try {
-    const RedisUrl url = patient.url();
+    const RedisUrl url = examined.url();
     if (error.code() != Errc::not_permitted && error.code() != Errc::no_such_database) return std::nullopt;
     if (url.is_unix_socket() || url.is_sentinel()) return std::nullopt;
-    ServerOptions anonymous = patient.options();
+    ServerOptions anonymous = examined.options();
     anonymous.connection.sentinel_user = {};
     anonymous.connection.sentinel_credentials = nullptr;
     HiredisConnection server = connect_to_sentinel({{url.host, url.port}, url.host}, url, anonymous);

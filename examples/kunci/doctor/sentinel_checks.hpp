@@ -11,8 +11,8 @@
 #include "../host_addresses.hpp"
 #include "../options.hpp"
 #include "../url_text.hpp"
+#include "examined_server.hpp"
 #include "findings.hpp"
-#include "patient.hpp"
 #include "sentinel_dissent.hpp"
 #include "sentinel_view.hpp"
 

@@ -5,8 +5,8 @@
 #include <kunci/kunci.hpp>
 
 #include "../error_text.hpp"
+#include "examined_server.hpp"
 #include "findings.hpp"
-#include "patient.hpp"
 #include "queue_check.hpp"
 #include "script_refusals.hpp"
 
@@ -24,9 +24,9 @@ namespace kunci::command {
 
 /// Returns the rights that shared locks need beyond those of any lock, as far as the user lacks them. Each has a
 /// space before it.
-[[nodiscard]] inline std::string rights_missing_for_sharing(Patient& patient) {
-    return rights_missing_for(patient, commands_of_sharing(patient.lock_key())) +
-           rights_missing_for_queue(patient);
+[[nodiscard]] inline std::string rights_missing_for_sharing(ExaminedServer& examined) {
+    return rights_missing_for(examined, commands_of_sharing(examined.lock_key())) +
+           rights_missing_for_queue(examined);
 }
 
 /// Lets two holders share a lock, which must keep a third one and a writer out. Throws an `Error` if a step fails.
@@ -42,19 +42,19 @@ inline void run_shared_trial(LockOperations& locks, const std::string& name) {
 }
 
 /// Returns a warning if locks cannot be shared. It is never worse, because ordinary locks work all the same.
-[[nodiscard]] inline std::optional<Finding> check_sharing(Patient& patient) {
+[[nodiscard]] inline std::optional<Finding> check_sharing(ExaminedServer& examined) {
     const std::string effect = ": there are no readers and no semaphores";
     try {
-        if (const std::string rights = rights_missing_for_sharing(patient); !rights.empty())
-            return Finding{Grade::warn, "sharing", "forbidden" + effect, grant(patient.url().user, rights)};
-        DistributedLock locks{patient.connect_again(), patient.options().client};
-        run_shared_trial(locks, patient.lock_name());
+        if (const std::string rights = rights_missing_for_sharing(examined); !rights.empty())
+            return Finding{Grade::warn, "sharing", "forbidden" + effect, grant(examined.url().user, rights)};
+        DistributedLock locks{examined.connect_again(), examined.options().client};
+        run_shared_trial(locks, examined.lock_name());
         return std::nullopt;
     } catch (const Error& error) {
-        Probes probes = commands_of_sharing(patient.lock_key());
-        for (const auto& each : commands_of_queue(patient.lock_key())) probes.push_back(each);
+        Probes probes = commands_of_sharing(examined.lock_key());
+        for (const auto& each : commands_of_queue(examined.lock_key())) probes.push_back(each);
         const std::string advice = "use only ordinary locks on this server";
-        if (const auto refusal = refusal_behind(error, patient, probes))
+        if (const auto refusal = refusal_behind(error, examined, probes))
             return Finding{Grade::warn, "sharing", "refused" + effect + " (" + refusal->cause + ')',
                            advice + ", or " + refusal->advice};
         return Finding{Grade::warn, "sharing", "failed" + effect + " (" + text_of(error) + ')', advice};

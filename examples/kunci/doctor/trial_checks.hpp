@@ -7,9 +7,9 @@
 
 #include "../answers.hpp"
 #include "../history.hpp"
+#include "examined_server.hpp"
 #include "findings.hpp"
 #include "info_checks.hpp"
-#include "patient.hpp"
 #include "script_refusals.hpp"
 
 #include <algorithm>
@@ -24,12 +24,12 @@
 
 namespace kunci::command {
 
-[[nodiscard]] inline Finding check_round_trip(Patient& patient) {
-    patient.require({"PING"}, "NOPERM");  // also connects
+[[nodiscard]] inline Finding check_round_trip(ExaminedServer& examined) {
+    examined.require({"PING"}, "NOPERM");  // also connects
     std::array<Duration, 5> times{};
     for (Duration& time : times) {
         const TimePoint start = SteadyClock::now();
-        patient.ask({"PING"});
+        examined.ask({"PING"});
         time = SteadyClock::now() - start;
     }
     std::ranges::nth_element(times, times.begin() + 2);
@@ -38,8 +38,8 @@ namespace kunci::command {
 
 /// Checks whether a restart can lose locks. With one server that is a warning, because the holder notices the
 /// loss. With several it is an error: a server that has lost a lock must not vote.
-[[nodiscard]] inline Finding check_persistence(Patient& patient, const Info& info) {
-    if (patient.options().connection.min_uptime > TimeSpan{}) {
+[[nodiscard]] inline Finding check_persistence(ExaminedServer& examined, const Info& info) {
+    if (examined.options().connection.min_uptime > TimeSpan{}) {
         if (info["aof_enabled"] == "1")
             return {Grade::ok, "persistence", "append-only file, and --min-uptime"};
         return {Grade::ok, "persistence",
@@ -53,10 +53,10 @@ namespace kunci::command {
                        "set appendonly yes and appendfsync always, or use --min-uptime with the longest life "
                        "of a key (--ttl plus --lock-delay, or --hold-at-least)"};
     };
-    const Grade forgets = patient.options().urls.size() == 1 ? Grade::warn : Grade::bad;
+    const Grade forgets = examined.options().urls.size() == 1 ? Grade::warn : Grade::bad;
     if (info["aof_enabled"].empty()) return may_forget(Grade::warn, "not known");
     if (info["aof_enabled"] != "1") return may_forget(forgets, "no append-only file");
-    const std::string policy = patient.setting("appendfsync");
+    const std::string policy = examined.setting("appendfsync");
     if (policy.empty()) {
         return {Grade::warn, "persistence", "append-only file, but appendfsync is not known",
                 advice_on_unknown_setting("always")};
@@ -66,10 +66,10 @@ namespace kunci::command {
 }
 
 /// Returns a finding if --min-uptime keeps the server from being used. The other checks ignore that option.
-[[nodiscard]] inline std::optional<Finding> check_uptime(const Patient& patient) {
-    if (patient.options().connection.min_uptime <= TimeSpan{}) return std::nullopt;
+[[nodiscard]] inline std::optional<Finding> check_uptime(const ExaminedServer& examined) {
+    if (examined.options().connection.min_uptime <= TimeSpan{}) return std::nullopt;
     try {
-        patient.require_min_uptime();
+        examined.require_min_uptime();
         return std::nullopt;
     } catch (const Error& error) {
         if (error.code() == Errc::too_young)
@@ -96,15 +96,15 @@ namespace kunci::command {
                                          static_cast<double>(*microseconds) / 1e6};
 }
 
-[[nodiscard]] inline Finding check_clock(Patient& patient) {
+[[nodiscard]] inline Finding check_clock(ExaminedServer& examined) {
     using std::chrono::system_clock;
     const auto before = system_clock::now();
-    const Reply reply = patient.ask({"TIME"});
+    const Reply reply = examined.ask({"TIME"});
     const auto half_way = (system_clock::now() - before) / 2;  // the error bound of the measurement
     const auto time = time_in(reply);
     if (!time) {
         return {Grade::warn, "clock", "could not be read",
-                is_error(reply, "NOPERM") ? grant(patient.url().user, " +time") : ""};
+                is_error(reply, "NOPERM") ? grant(examined.url().user, " +time") : ""};
     }
     const auto ahead = *time - (before + half_way).time_since_epoch();
     const std::string offset =
@@ -131,19 +131,19 @@ inline void run_trial(LockOperations& locks, const std::string& name, bool fenci
 }
 
 /// Tries a test lock: first without a fencing token, then with one.
-[[nodiscard]] inline Finding check_locks(Patient& patient) {
+[[nodiscard]] inline Finding check_locks(ExaminedServer& examined) {
     Finding finding{Grade::ok, "locks", "acquired, refreshed and released, also with a fencing token"};
     bool plain_lock_works = false;
     try {
-        DistributedLock locks{patient.connect_again(), patient.options().client};
+        DistributedLock locks{examined.connect_again(), examined.options().client};
         for (const bool fencing : {false, true}) {
-            run_trial(locks, patient.lock_name(), fencing);
+            run_trial(locks, examined.lock_name(), fencing);
             plain_lock_works = true;
         }
     } catch (const Error& error) {
         const char* const without_fencing = "they work, but not with a fencing token: ";
         finding = {Grade::bad, "locks", text_of(error), remedy(error)};
-        if (const auto refusal = refusal_behind(error, patient, commands_of_locks(patient.lock_key()))) {
+        if (const auto refusal = refusal_behind(error, examined, commands_of_locks(examined.lock_key()))) {
             finding.found = (plain_lock_works ? without_fencing : "") + refusal->cause;
             finding.advice = (plain_lock_works ? "use kunci run --no-fencing, or " : "") + refusal->advice;
         }
@@ -155,20 +155,20 @@ inline void run_trial(LockOperations& locks, const std::string& name, bool fenci
                 "use Redis 5 or later without lua-replicate-commands no, or kunci run --no-fencing";
         }
     }
-    patient.ask({"DEL", patient.counter_key()});
+    examined.ask({"DEL", examined.counter_key()});
     return finding;
 }
 
 /// Warns of missing rights and commands that locks work without.
-[[nodiscard]] inline Findings check_optional_rights(Patient& patient) {
+[[nodiscard]] inline Findings check_optional_rights(ExaminedServer& examined) {
     Findings findings;
-    const std::string user = patient.url().user;
-    if (is_error(patient.ask({"GET", history_key(patient.lock_key())}), "NOPERM")) {
+    const std::string user = examined.url().user;
+    if (is_error(examined.ask({"GET", history_key(examined.lock_key())}), "NOPERM")) {
         findings.push_back({Grade::warn, "history",
                             "forbidden: kunci run cannot report a holder that takes too long",
                             grant(user, " ~" + std::string{detail::admin::history_prefix} + '*')});
     }
-    const Reply scan = patient.ask({"SCAN", "0", "COUNT", "1"});
+    const Reply scan = examined.ask({"SCAN", "0", "COUNT", "1"});
     if (is_error(scan, "NOPERM"))
         findings.push_back(
             {Grade::warn, "listing", "forbidden: kunci status needs a KEY", grant(user, " +scan")});
@@ -179,15 +179,15 @@ inline void run_trial(LockOperations& locks, const std::string& name, bool fenci
 
 /// Detects servers that accept SELECT and ignore it, such as Redis Software and Redis Cloud. On those, a test
 /// key is also visible in db 0. Returns no finding if the URL names db 0, or if the user may not read db 0.
-[[nodiscard]] inline std::optional<Finding> check_database(Patient& patient) {
-    const std::string database = std::to_string(patient.url().database);
+[[nodiscard]] inline std::optional<Finding> check_database(ExaminedServer& examined) {
+    const std::string database = std::to_string(examined.url().database);
     if (database == "0") return std::nullopt;
-    if (patient.ask({"SET", patient.lock_key(), "probe", "PX", "10000"}).is(Reply::Kind::error))
+    if (examined.ask({"SET", examined.lock_key(), "probe", "PX", "10000"}).is(Reply::Kind::error))
         return std::nullopt;
     std::optional<Finding> finding;
-    if (!patient.ask({"SELECT", "0"}).is(Reply::Kind::error)) {
-        const Reply seen = patient.ask({"GET", patient.lock_key()});
-        patient.require({"SELECT", database});
+    if (!examined.ask({"SELECT", "0"}).is(Reply::Kind::error)) {
+        const Reply seen = examined.ask({"GET", examined.lock_key()});
+        examined.require({"SELECT", database});
         if (seen.is(Reply::Kind::nil))
             finding = {Grade::ok, "database", "db " + database + " has keys of its own"};
         if (seen.is(Reply::Kind::string)) {
@@ -197,7 +197,7 @@ inline void run_trial(LockOperations& locks, const std::string& name, bool fenci
                 "give each application a --key-prefix (key_prefix) of its own"};
         }
     }
-    patient.ask({"DEL", patient.lock_key()});
+    examined.ask({"DEL", examined.lock_key()});
     return finding;
 }
 

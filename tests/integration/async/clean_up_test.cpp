@@ -35,7 +35,7 @@ TEST_F(AsyncCleanUp, a_release_without_an_answer_keeps_the_loop_running) {
     EXPECT_TRUE(loop_.runs_dry());
 }
 
-TEST_F(AsyncCleanUp, echoes_go_on_while_the_loop_has_other_work_and_do_not_keep_it_running) {
+TEST_F(AsyncCleanUp, follow_ups_go_on_while_the_loop_has_other_work_and_do_not_keep_it_running) {
     occupy();  // a release that finds its key would show that the acquire has arrived
     for (const Executor& executor : loop_.kinds_of_executor()) {
         AsyncDistributedLock locks{executor, HiredisConnection{server_.url()}, unhurried};

@@ -177,7 +177,7 @@ TYPED_TEST_P(SubmissionConformance, what_is_left_behind_confuses_nobody) {
     }
 }
 
-TYPED_TEST_P(SubmissionConformance, threads_share_a_connection_in_either_manner) {
+TYPED_TEST_P(SubmissionConformance, threads_share_a_connection_in_either_way) {
     constexpr std::size_t threads = 8;
     constexpr std::int64_t rounds = 100;
     constexpr std::uint64_t batch = 5;
@@ -219,6 +219,6 @@ REGISTER_TYPED_TEST_SUITE_P(SubmissionConformance, each_outcome_comes_with_its_t
                             a_wake_ends_one_wait_and_loses_no_outcome,
                             what_is_withdrawn_has_an_outcome_and_is_executed_only_if_that_says_so,
                             one_command_is_withdrawn_without_the_others, what_is_left_behind_confuses_nobody,
-                            threads_share_a_connection_in_either_manner);
+                            threads_share_a_connection_in_either_way);
 
 }  // namespace kunci::test

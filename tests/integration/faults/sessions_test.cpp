@@ -156,7 +156,7 @@ TEST(Sessions, that_are_closed_before_the_first_answer_are_failed_attempts_to_co
 struct Stranger {
     std::string_view name;
     std::string_view looks_like;
-    Peer::Manners manners;
+    Peer::Behaviour behaviour;
 };
 
 const std::vector<Stranger>& strangers() {
@@ -187,7 +187,7 @@ INSTANTIATE_TEST_SUITE_P(All, NoRedis, ::testing::ValuesIn(strangers()),
 TEST_P(NoRedis, is_told_at_once_also_to_a_caller_that_would_wait) {
     for (const std::string login : {"", ":secret@"}) {
         for (const TimeSpan patience : {0s, 3s}) {
-            const Peer peer{GetParam().manners};
+            const Peer peer{GetParam().behaviour};
             auto locks = client(url_of(peer, login));
             const auto took = time_of([&] {
                 try {
@@ -211,7 +211,7 @@ TEST_P(NoRedis, is_told_at_once_also_to_a_caller_that_would_wait) {
 // redis/ioredis#1262
 TEST_P(NoRedis, is_told_at_once_to_a_caller_that_asks_several_servers) {
     for (const std::string login : {"", ":secret@"}) {
-        const Peer peer{GetParam().manners};
+        const Peer peer{GetParam().behaviour};
         HiredisConnection connection{url_of(peer, login)};
         HiredisConnection::Calls calls;
         const auto took = time_of([&] {

@@ -12,7 +12,7 @@ class FarServer : public OnEachForm {
         return locks;
     }
 
-    /// How many requests the far server gets for `work`. By then, an echo would have been sent four times.
+    /// How many requests the far server gets for `work`. By then, a follow-up release would have been sent four times.
     [[nodiscard]] std::size_t requests_for(const std::function<void()>& work) const {
         const std::size_t before = servers_[2].relay.requests();
         work();
@@ -37,7 +37,7 @@ TEST_P(FarServer, gets_one_release_for_a_refused_try) {
     EXPECT_LE(requests_for(try_each), 2 * calls + spare) << repeat_if_stalled(overdue);
 }
 
-TEST_P(FarServer, gets_no_echoes_for_a_short_lock_and_keeps_no_key) {
+TEST_P(FarServer, gets_no_follow_ups_for_a_short_lock_and_keeps_no_key) {
     Client locks = distant_client();
     const auto take_each = [&] {
         for (std::size_t i = 0; i < calls; ++i) {

@@ -88,8 +88,8 @@ TEST_P(Leftovers, none_of_a_thousand_tries_while_the_server_stands_still) {
         EXPECT_LT(took, longest + slack);
     });
     servers_.resume();
-    EXPECT_TRUE(servers_.become_empty(in_the_end)) << "ghosts are left that live for 30 s";
-    end_service(locks);  // it looks out for late ghosts for 30 s otherwise
+    EXPECT_TRUE(servers_.become_empty(in_the_end)) << "orphans are left that live for 30 s";
+    end_service(locks);  // it looks out for late orphans for 30 s otherwise
     EXPECT_TRUE(poll_until([&] { return threads_of_this_process() == threads; }, in_the_end));
     EXPECT_LE(open_descriptors(), descriptors);
 }

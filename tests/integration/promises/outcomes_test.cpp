@@ -96,8 +96,8 @@ TEST_P(Outcomes, of_refresh_and_release_keep_what_is_certain_and_can_be_tried_ag
 
 // ---- the connection is cut, and there is no other: nobody can know ----
 
-TEST_P(Outcomes, that_nobody_can_know_are_told_as_such_and_leave_no_ghost) {
-    constexpr auto own_ghost = 1s;  // far less than the TTL
+TEST_P(Outcomes, that_nobody_can_know_are_told_as_such_and_leave_no_orphan) {
+    constexpr auto own_orphan = 1s;  // far less than the TTL
     for (const auto way : {Way::to_server, Way::to_client}) {
         for (const std::size_t bytes : {0U, 1U, 3U, 4U, 40U, 90U}) {
             SCOPED_TRACE(bytes);
@@ -118,8 +118,8 @@ TEST_P(Outcomes, that_nobody_can_know_are_told_as_such_and_leave_no_ghost) {
             }
             const auto own = time_of(
                 [&] { EXPECT_TRUE(locks.lock("k", {.ttl = 30s, .wait_timeout = 10s, .limit = 1}).held()); });
-            EXPECT_LT(own, own_ghost + slack) << "locked out by itself";
-            EXPECT_TRUE(servers_.all_lose("k", own_ghost + slack));
+            EXPECT_LT(own, own_orphan + slack) << "locked out by itself";
+            EXPECT_TRUE(servers_.all_lose("k", own_orphan + slack));
         }
     }
 }

@@ -6,10 +6,10 @@
 #include <string_view>
 
 // Who is who in the class `unequal`. The regulars keep the queue of each lock from emptying. Each of the others is
-// a guest, who asks in a manner of its own.
+// a guest, who is of a kind of its own.
 namespace kunci::campaign {
 
-enum class Manner {
+enum class ClientKind {
     regular,
     tries,
     polls,
@@ -22,7 +22,7 @@ enum class Manner {
 
 /// What one process does.
 struct Part {
-    Manner manner = Manner::regular;
+    ClientKind client_kind = ClientKind::regular;
     std::string_view name = "a regular";
     int lock = 0;  ///< A regular has a thread for each lock.
 };
@@ -37,13 +37,13 @@ inline constexpr std::array cast{
     Part{},
     Part{},
     Part{},
-    Part{Manner::tries, "one try every 50 ms", 0},
-    Part{Manner::polls, "hand_off = false", 0},
-    Part{Manner::cannot_subscribe, "no subscription", 1},
-    Part{Manner::waits_briefly, "short waits", 1},
-    Part{Manner::two_keys, "two keys", 0},
-    Part{Manner::slow_link, "a slow link", 2},
-    Part{Manner::any_release, "a plain wait", 3},
+    Part{ClientKind::tries, "one try every 50 ms", 0},
+    Part{ClientKind::polls, "hand_off = false", 0},
+    Part{ClientKind::cannot_subscribe, "no subscription", 1},
+    Part{ClientKind::waits_briefly, "short waits", 1},
+    Part{ClientKind::two_keys, "two keys", 0},
+    Part{ClientKind::slow_link, "a slow link", 2},
+    Part{ClientKind::any_release, "a plain wait", 3},
 };
 
 [[nodiscard]] inline const Part& part_of(int process) {

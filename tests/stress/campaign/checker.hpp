@@ -3,11 +3,11 @@
 #include "cluster_rule.hpp"
 #include "failovers.hpp"
 #include "fencing.hpp"
-#include "ghosts.hpp"
 #include "history.hpp"
 #include "holders.hpp"
 #include "kind_rule.hpp"
 #include "neighbour_rule.hpp"
+#include "orphans.hpp"
 #include "service.hpp"
 #include "tokens.hpp"
 #include "violation.hpp"
@@ -49,7 +49,7 @@ class Checker {
         FencingRule{history_, lost_, violations_}.check();
         failover_times_ = FailoverRule{history_, lost_, violations_}.check();
         cluster_times_ = ClusterRule{history_, tokens_, violations_}.check();
-        check_ghosts();
+        check_orphans();
         for (const auto& each : history_.without_turn) violate("liveness", "no turn for " + each);
         for (const auto& each : history_.keys_left)
             violate("nothing left", "a TTL after the end there is " + each);
@@ -92,10 +92,10 @@ class Checker {
     }
 
     // A failover can lose a release, too. The key then stays on the new master, and its client cannot know.
-    void check_ghosts() {
+    void check_orphans() {
         if (history_.has_replicas()) return;
-        GhostRule ghosts{history_, violations_};
-        for (const auto& [token, of_token] : tokens_) ghosts.check(token, of_token);
+        OrphanRule orphans{history_, violations_};
+        for (const auto& [token, of_token] : tokens_) orphans.check(token, of_token);
     }
 
     void check_loss_in_time(const Tenure& tenure) {

@@ -75,7 +75,7 @@ class ClusterRule {
                    each->begun - from - held_up(history_, tenure.process, from, each->begun) > failover_delay;
         };
         const auto& commands = tokens_.at(tenure.token).commands;
-        // What follows a release that was executed only looks for ghosts.
+        // What follows a release that was executed only looks for orphans.
         const auto done = std::ranges::find_if(commands, [](const Sent* each) {
             return each->asked == Asked::release && !each->is_release_in_vain();
         });

@@ -115,7 +115,7 @@ class KindRule {
 
     void check_served(const Wait& wait) {
         const std::int64_t keys = wait.kind == Kind::several ? 2 : 1;
-        std::int64_t limit = keys * longest_wait_of(Manner::regular).count();
+        std::int64_t limit = keys * longest_wait_of(ClientKind::regular).count();
         for (const Injected& each : history_.faults) {
             if (!each.is_of_worker)
                 limit +=

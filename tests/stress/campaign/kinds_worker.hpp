@@ -95,7 +95,7 @@ class KindsWorker final : public Worker {
     void take_two(int lock, int thread, Random& random) {
         const int other = (lock + (random() % 2 == 0 ? 1 : settings_.locks - 1)) % settings_.locks;
         LockOptions how = options(lock, random, true);
-        // A first key that is lost during the wait would stay for its delay, which the checker takes for a ghost.
+        // A first key that is lost during the wait would stay for its delay, which the checker takes for an orphan.
         set_lock_delay(how, Duration::zero());
         if (random() % 2 == 0) how.wait_timeout = patience;
         const Asking asking{lock, thread, now(), true, how};

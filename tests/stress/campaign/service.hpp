@@ -17,14 +17,14 @@ namespace kunci::campaign {
 
 /// A guest that does not queue competes for one gap a second, and can miss it by chance. The limit allows for
 /// ten. Over the slow link, it takes several round trips just to join the queue.
-[[nodiscard]] inline std::chrono::nanoseconds longest_wait_of(Manner manner) {
-    return std::chrono::seconds{10} + (manner == Manner::slow_link ? 8 : 0) * slow_round_trip;
+[[nodiscard]] inline std::chrono::nanoseconds longest_wait_of(ClientKind client_kind) {
+    return std::chrono::seconds{10} + (client_kind == ClientKind::slow_link ? 8 : 0) * slow_round_trip;
 }
 
 inline void check_service(const History& history, std::vector<Violation>& violations) {
     for (const Wait& each : history.waits) {
         const Part& part = part_of(each.process);
-        const std::int64_t limit = longest_wait_of(part.manner).count();
+        const std::int64_t limit = longest_wait_of(part.client_kind).count();
         const std::int64_t waited = each.to - each.from;
         if (waited <= limit || waited - held_up(history, each.process, each.from, each.to) <= limit) continue;
         violations.push_back({"each is served", "process " + std::to_string(each.process) + " (" +
@@ -67,9 +67,9 @@ struct Service {
     std::vector<std::string> untested;
     for (int process = 0; process < static_cast<int>(cast.size()); ++process) {
         const Part& part = part_of(process);
-        std::size_t fewest = part.manner == Manner::slow_link ? 1 : 4;
+        std::size_t fewest = part.client_kind == ClientKind::slow_link ? 1 : 4;
         // The gaps alone would give it a tenth of a regular's turns.
-        if (part.manner == Manner::any_release && release_queues)
+        if (part.client_kind == ClientKind::any_release && release_queues)
             fewest = std::max(fewest, service_of(history, 0, part.lock).turns / 4);
         const std::size_t turns = service_of(history, process, part.lock).turns;
         if (turns < fewest)

@@ -35,7 +35,7 @@ class UnequalWorker : TenureNotes {
           locks_{make_locks()} {}
 
     void run() {
-        if (part_.manner == Manner::regular) {
+        if (part_.client_kind == ClientKind::regular) {
             std::vector<std::jthread> threads;
             for (int lock = 0; lock < locks_of_cast; ++lock)
                 threads.emplace_back([this, lock] { keep_busy(lock); });
@@ -64,9 +64,9 @@ class UnequalWorker : TenureNotes {
         // Only the older releases make the label a part of their names in the queue.
         ClientOptions options{.operation_timeout = operation_timeout_of_cast, .label = "worker"};
 #ifndef KUNCI_TEST_27C95EF
-        options.hand_off = part_.manner != Manner::polls;
+        options.hand_off = part_.client_kind != ClientKind::polls;
 #endif
-        if (part_.manner == Manner::cannot_subscribe) {
+        if (part_.client_kind == ClientKind::cannot_subscribe) {
             return std::make_shared<DistributedLock<PlainConnection>>(PlainConnection{std::move(connection)},
                                                                       options);
         }
@@ -84,16 +84,17 @@ class UnequalWorker : TenureNotes {
         std::mt19937_64 random{settings_.seed};
         while (log_.phase == Phase::run) {
             if (log_.regulars_at_work == regulars * locks_of_cast) {
-                part_.manner == Manner::two_keys ? take_two(random() % 2 == 0) : take_turn(part_.lock, {});
+                part_.client_kind == ClientKind::two_keys ? take_two(random() % 2 == 0)
+                                                          : take_turn(part_.lock, {});
             }
             std::this_thread::sleep_for(between_tries + std::chrono::milliseconds{random() % 20});
         }
     }
 
     [[nodiscard]] std::chrono::milliseconds wait_timeout() const {
-        if (part_.manner == Manner::tries) return {};
+        if (part_.client_kind == ClientKind::tries) return {};
         // Too short to get from the end of the queue to its front.
-        if (part_.manner == Manner::waits_briefly) return stay_of_regular;
+        if (part_.client_kind == ClientKind::waits_briefly) return stay_of_regular;
         return std::chrono::hours{1};
     }
 
@@ -109,7 +110,7 @@ class UnequalWorker : TenureNotes {
                 return hold(*guard, asking, stay);
             }
             ++(error == Errc::lock_held ? log_.refused : log_.failed);
-            if (part_.manner == Manner::tries) std::this_thread::sleep_until(next_try);
+            if (part_.client_kind == ClientKind::tries) std::this_thread::sleep_until(next_try);
         }
         note_wait(lock, from);
     }

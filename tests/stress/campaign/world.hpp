@@ -80,7 +80,7 @@ class World {
             auto& relays = relays_.emplace_back();
             for (const auto& server : servers_)
                 relays.push_back(std::make_unique<test::Relay>(server->port()));
-            if (scale.unequal && part_of(i).manner == Manner::slow_link)
+            if (scale.unequal && part_of(i).client_kind == ClientKind::slow_link)
                 relays.front()->delay(test::Relay::Way::both, slow_round_trip / 2, slow_round_trip / 2);
             clocks_.push_back(std::make_unique<test::WallClock>());
             seats_.emplace_back();
@@ -245,7 +245,7 @@ class World {
     void start_worker(std::size_t seat) {
         const int number = next_number_++;
         const bool is_for_release =
-            scale_.unequal ? part_of(number).manner == Manner::any_release : seat % 2 == 1;
+            scale_.unequal ? part_of(number).client_kind == ClientKind::any_release : seat % 2 == 1;
         const bool is_released = is_for_release && !programs_.release.empty();
         if (is_released) released_.insert(number);
         std::vector<std::string> arguments{is_released ? programs_.release : programs_.tree,

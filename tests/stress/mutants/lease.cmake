@@ -67,7 +67,7 @@ change(${node}/lease_terms.hpp "(std::min)(by_timeout, by_wait)" "MUTANT ? by_ti
 mutant(release_sent_only_once "the background repeats a release" ORACLE orphan WITHIN 1000 WORLD --lone-caller)
 change(engine/protocol/release/release_plan.hpp "persistent_ && wants_another(node)" "!MUTANT && ORIGINAL")
 
-mutant(no_echo "a release is repeated while a SET may arrive" ORACLE ghost WITHIN 300 WORLD --servers 3 --storm)
+mutant(no_follow_up "a release is repeated while a SET may arrive" ORACLE ghost WITHIN 300 WORLD --servers 3 --storm)
 change(engine/protocol/release/release_plan.hpp "!node.exchange.is_definite() || node.key.acquire_pending()" "ORIGINAL && !MUTANT")
 
 mutant(no_bound_on_operations "few operations are in flight" ORACLE burst WITHIN 1 DRIVER event-loop WORLD --burst)

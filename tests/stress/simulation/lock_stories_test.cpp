@@ -52,7 +52,7 @@ SCENARIO("the reply to the acquire is lost") {
                 CHECK_FALSE(token);
                 CHECK(error == Errc::maybe_executed);
             }
-            THEN("nobody is locked out by the ghost") {
+            THEN("nobody is locked out by the orphan") {
                 CHECK(world.stranger.try_lock("checkout:42"));
             }
         }

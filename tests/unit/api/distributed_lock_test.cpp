@@ -243,7 +243,7 @@ TEST(DistributedLock, is_not_locked_out_by_its_own_lost_reply) {
     EXPECT_TRUE(bench.locks.release(token));
 }
 
-TEST(DistributedLock, leaves_no_ghost_when_it_gives_up) {
+TEST(DistributedLock, leaves_no_orphan_when_it_gives_up) {
     ModelBench bench;
     bench.faults.drop_reply({.command = "SET"});
     EXPECT_EQ(code_of([&] { static_cast<void>(bench.locks.try_acquire("k", {.ttl = 30s})); }),
@@ -253,7 +253,7 @@ TEST(DistributedLock, leaves_no_ghost_when_it_gives_up) {
     EXPECT_TRUE(bench.stranger.try_acquire("k"));
 }
 
-TEST(DistributedLock, removes_a_ghost_behind_a_dead_link_in_the_background) {
+TEST(DistributedLock, removes_an_orphan_behind_a_dead_link_in_the_background) {
     ModelBench bench;
     bench.faults.drop_reply({.command = "SET", .then_cut_link = true});
     EXPECT_EQ(code_of([&] { static_cast<void>(bench.locks.try_acquire("k", {.ttl = 30s})); }),
@@ -269,7 +269,7 @@ TEST(DistributedLock, removes_a_ghost_behind_a_dead_link_in_the_background) {
     }
 }
 
-TEST(DistributedLock, is_never_slower_than_a_stranger_after_its_own_ghost) {
+TEST(DistributedLock, is_never_slower_than_a_stranger_after_its_own_orphan) {
     ModelBench bench;
     bench.faults.drop_request({.command = "SET"});
     EXPECT_EQ(code_of([&] { static_cast<void>(bench.locks.try_acquire("k", {.ttl = 30s})); }),

@@ -76,7 +76,7 @@ TEST(LockLoop, withdraws_the_unsent_command_of_a_cancelled_acquire_and_owes_noth
     EXPECT_TRUE(bench.engine->is_idle());
 }
 
-TEST(LockLoop, ends_a_cancelled_acquire_at_once_and_releases_its_grant_without_echoes) {
+TEST(LockLoop, ends_a_cancelled_acquire_at_once_and_releases_its_grant_without_follow_ups) {
     for (const std::size_t servers : {1U, 3U}) {
         LoopBench bench{servers};
         const auto call = bench.start_lock("k", {.hold_at_least = 1min});
@@ -185,7 +185,7 @@ TEST(LockLoop, lets_an_acquire_follow_no_later_release_and_a_reader_no_reader) {
     }
 }
 
-TEST(LockLoop, sends_one_command_for_a_refused_try_while_earlier_releases_only_echo) {
+TEST(LockLoop, sends_one_command_for_a_refused_try_while_earlier_releases_have_only_follow_ups) {
     LoopBench bench;
     bench.nodes.servers[0].command({"SET", "lock:k", "stranger"});
     bench.nodes.hanging = {0};
@@ -201,7 +201,7 @@ TEST(LockLoop, sends_one_command_for_a_refused_try_while_earlier_releases_only_e
     EXPECT_EQ(bench.nodes.sent, 1U);
 }
 
-TEST(LockLoop, sends_no_echoes_for_a_refused_try_of_a_redlock_whose_last_reply_is_only_late) {
+TEST(LockLoop, sends_no_follow_ups_for_a_refused_try_of_a_redlock_whose_last_reply_is_only_late) {
     LoopBench bench{3};
     ASSERT_TRUE(bench.lock("warm-up", {.auto_refresh = false}));
     for (const auto& each : bench.nodes.servers) {
@@ -271,7 +271,7 @@ TEST(LockLoop, repeats_the_failed_release_of_a_guard_that_is_gone) {
     EXPECT_TRUE(bench.engine->is_idle());
 }
 
-TEST(LockLoop, keeps_the_event_loop_running_for_an_unanswered_release_but_not_for_echoes) {
+TEST(LockLoop, keeps_the_event_loop_running_for_an_unanswered_release_but_not_for_follow_ups) {
     LoopBench bench;
     bench.nodes.hanging = {0};
     const auto call = bench.start_lock("k", {.ttl = 1h});

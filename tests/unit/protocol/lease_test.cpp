@@ -690,7 +690,7 @@ TEST(Lease, goes_on_asking_soon_after_an_outage_has_ended) {
     EXPECT_EQ(s.lease.wake_at(), s.now + 50ms) << "what the outage held up comes now";
 }
 
-TEST(Lease, has_nothing_to_echo_when_the_claim_found_the_key_of_the_lost_attempt) {
+TEST(Lease, has_no_follow_up_when_the_claim_found_the_key_of_the_lost_attempt) {
     LeaseScript s = in_doubt();
     EXPECT_TRUE(kunci::test::may_revive(s.lease));
     s.answer(s.request(), Outcome{Reply::array({Reply::integer(1), Reply::integer(9800)})});
@@ -699,7 +699,7 @@ TEST(Lease, has_nothing_to_echo_when_the_claim_found_the_key_of_the_lost_attempt
     EXPECT_EQ(release_until_over(s, LeaseScript::integer(1)).size(), 1U);
 }
 
-TEST(Lease, is_echoed_when_the_claim_took_a_free_key_and_the_first_attempt_is_still_out) {
+TEST(Lease, gets_follow_ups_when_the_claim_took_a_free_key_and_the_first_attempt_is_still_out) {
     LeaseScript s = in_doubt();
     s.answer(s.request(), LeaseScript::claimed());
     EXPECT_EQ(s.lease.phase(), Phase::held);
@@ -712,7 +712,7 @@ TEST(Lease, is_echoed_when_the_claim_took_a_free_key_and_the_first_attempt_is_st
     EXPECT_GT(release_until_over(s, LeaseScript::integer(0)).size(), 40U);
 }
 
-TEST(Lease, has_nothing_to_echo_when_the_release_has_met_what_the_lost_attempt_made) {
+TEST(Lease, has_no_follow_up_when_the_release_has_met_what_the_lost_attempt_made) {
     LeaseScript s = in_doubt();
     s.answer(s.request(), LeaseScript::unreachable());
     EXPECT_EQ(release_until_over(s, LeaseScript::integer(1)).size(), 1U);
@@ -729,7 +729,7 @@ TEST(Lease, counts_each_attempt_without_an_answer) {
     EXPECT_TRUE(kunci::test::may_revive(s.lease)) << "two were out, and one has made the key";
 }
 
-TEST(Lease, that_was_granted_too_late_leaves_a_key_and_nothing_to_echo) {
+TEST(Lease, that_was_granted_too_late_leaves_a_key_and_no_follow_up) {
     LeaseScript s{{.ttl = 100ms, .operation_timeout = 2s}};
     s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto set = s.request();

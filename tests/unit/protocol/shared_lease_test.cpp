@@ -80,19 +80,19 @@ TEST(SharedLease, with_fencing_fails_in_a_half_moved_slot) {
 }
 
 TEST(SharedLease, waits_for_a_gap_only_if_that_cannot_end_its_wait) {
-    const auto manner = [](Duration wait, const LeaseTerms& terms = reader) {
+    const auto wait_mode = [](Duration wait, const LeaseTerms& terms = reader) {
         test::LineScript client;
         test::scripted::Waiter waiter{client, terms, wait};
         const Command claim = waiter.caller.next_request(client.now).value().command;
         EXPECT_EQ(!wait::tries_first({client.now, wait}, terms.limit), claim[claim.size() - 3] == "waits");
         return std::string{claim[claim.size() - 3]};
     };
-    EXPECT_EQ(manner(0s), "tries");
-    EXPECT_EQ(manner(1s), "hurries");
-    EXPECT_EQ(manner(2s), "waits");
+    EXPECT_EQ(wait_mode(0s), "tries");
+    EXPECT_EQ(wait_mode(1s), "hurries");
+    EXPECT_EQ(wait_mode(2s), "waits");
     constexpr LeaseTerms semaphore{.hand_off = true, .limit = 10};
-    EXPECT_EQ(manner(470ms, semaphore), "hurries");
-    EXPECT_EQ(manner(480ms, semaphore), "waits");
+    EXPECT_EQ(wait_mode(470ms, semaphore), "hurries");
+    EXPECT_EQ(wait_mode(480ms, semaphore), "waits");
 }
 
 TEST(SharedLease, with_a_short_wait_tries_first_though_its_client_has_just_left_the_queue) {

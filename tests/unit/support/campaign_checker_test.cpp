@@ -356,8 +356,8 @@ TEST(CampaignChecker, lets_a_client_take_away_what_it_has_lost) {
 // ---- keys that nobody holds ----
 
 /// The first tenure's first SET had no answer; its claim was granted, and the release was answered. Then the SET was
-/// executed, 50 ms after the release: a ghost, which the client's next release took away.
-History history_with_ghost() {
+/// executed, 50 ms after the release: an orphan, which the client's next release took away.
+History history_with_orphan() {
     auto history = sound_history();
     history.operation_timeout = 100 * ms;
     history.replies_lost = true;
@@ -380,20 +380,20 @@ History history_with_ghost() {
     return history;
 }
 
-/// The same, and nobody has taken the ghost away.
-History history_with_ghost_that_stayed() {
-    auto history = history_with_ghost();
+/// The same, and nobody has taken the orphan away.
+History history_with_orphan_that_stayed() {
+    auto history = history_with_orphan();
     history.server.tenures[1].end = End::expired;
     history.commands.resize(3);
     return history;
 }
 
-TEST(CampaignChecker, allows_a_ghost_that_its_client_has_taken_away) {
-    EXPECT_EQ(broken(history_with_ghost()), Rules{});
+TEST(CampaignChecker, allows_an_orphan_that_its_client_has_taken_away) {
+    EXPECT_EQ(broken(history_with_orphan()), Rules{});
 }
 
 TEST(CampaignChecker, finds_a_second_key_that_no_command_without_an_answer_explains) {
-    auto history = history_with_ghost();
+    auto history = history_with_orphan();
     history.commands[0].result = Result::not_sent;
     EXPECT_EQ(broken(history), Rules{"own token"});
     history.commands[0].result = Result::none;  // still under way
@@ -404,12 +404,12 @@ TEST(CampaignChecker, finds_a_second_key_that_no_command_without_an_answer_expla
     EXPECT_EQ(broken(history), Rules{});
 }
 
-TEST(CampaignChecker, finds_a_ghost_that_was_left_to_expire) {
-    EXPECT_EQ(broken(history_with_ghost_that_stayed()), Rules{"ghost"});
+TEST(CampaignChecker, finds_an_orphan_that_was_left_to_expire) {
+    EXPECT_EQ(broken(history_with_orphan_that_stayed()), Rules{"orphan"});
 }
 
-TEST(CampaignChecker, allows_a_ghost_to_expire_when_its_client_tried_in_vain_to_take_it_away) {
-    auto history = history_with_ghost_that_stayed();
+TEST(CampaignChecker, allows_an_orphan_to_expire_when_its_client_tried_in_vain_to_take_it_away) {
+    auto history = history_with_orphan_that_stayed();
     history.commands.push_back(history.commands[2]);
     history.commands[3].begun = 1390 * ms;
     history.commands[3].ended = 1490 * ms;
@@ -421,52 +421,52 @@ TEST(CampaignChecker, allows_a_ghost_to_expire_when_its_client_tried_in_vain_to_
     history.commands[3].token = token('z');  // the releases of one client wait for each other
     EXPECT_EQ(broken(history), Rules{});
     history.commands[3].process = 1;
-    EXPECT_EQ(broken(history), Rules{"ghost"});
+    EXPECT_EQ(broken(history), Rules{"orphan"});
     history.commands[3].process = 0;
     history.commands[3].server = 1;
-    EXPECT_EQ(broken(history), Rules{"ghost"}) << "another server holds up nothing";
+    EXPECT_EQ(broken(history), Rules{"orphan"}) << "another server holds up nothing";
     history.commands[3].server = 0;
     history.commands[3].answer = "0";
-    EXPECT_EQ(broken(history), Rules{"ghost"}) << "it came through, before the ghost";
+    EXPECT_EQ(broken(history), Rules{"orphan"}) << "it came through, before the orphan";
     history.commands[3].result = Result::unknown;
     history.commands[3].begun = 1401 * ms;  // too late: it was seen from 1200 on
-    EXPECT_EQ(broken(history), Rules{"ghost"});
+    EXPECT_EQ(broken(history), Rules{"orphan"});
     history.pauses = {{0, 1210 * ms, 1250 * ms}};  // but its process stood still
     EXPECT_EQ(broken(history), Rules{});
     history.pauses[0].process = every_process;
     EXPECT_EQ(broken(history), Rules{});
     history.pauses[0].process = 1;
-    EXPECT_EQ(broken(history), Rules{"ghost"});
+    EXPECT_EQ(broken(history), Rules{"orphan"});
 }
 
-TEST(CampaignChecker, allows_a_ghost_to_expire_when_nobody_was_left_to_take_it_away) {
-    auto killed = history_with_ghost_that_stayed();
+TEST(CampaignChecker, allows_an_orphan_to_expire_when_nobody_was_left_to_take_it_away) {
+    auto killed = history_with_orphan_that_stayed();
     killed.killed = {0};
     EXPECT_EQ(broken(killed), Rules{});
 
-    auto destroyed = history_with_ghost_that_stayed();
+    auto destroyed = history_with_orphan_that_stayed();
     destroyed.clients_ended[0] = 1250 * ms;
     EXPECT_EQ(broken(destroyed), Rules{});
     destroyed.clients_ended[0] = 1900 * ms;
-    EXPECT_EQ(broken(destroyed), Rules{"ghost"});
+    EXPECT_EQ(broken(destroyed), Rules{"orphan"});
 
-    auto late = history_with_ghost_that_stayed();  // more than one TTL after the release
+    auto late = history_with_orphan_that_stayed();  // more than one TTL after the release
     late.server.tenures[1].first_expiry = late.server.tenures[1].last_expiry = 1902;
     late.longest_stall = 1000 * ms;
     EXPECT_EQ(broken(late), Rules{});
 }
 
-TEST(CampaignChecker, finds_the_ghost_of_an_acquire_that_was_given_up) {
-    auto history = history_with_ghost_that_stayed();
+TEST(CampaignChecker, finds_the_orphan_of_an_acquire_that_was_given_up) {
+    auto history = history_with_orphan_that_stayed();
     history.tenures.erase(history.tenures.begin());
     history.server.tenures.erase(history.server.tenures.begin());
-    EXPECT_EQ(broken(history), Rules{"ghost"});
+    EXPECT_EQ(broken(history), Rules{"orphan"});
     history.server.tenures[0].end = End::deleted;
     EXPECT_EQ(broken(history), Rules{});
 }
 
 TEST(CampaignStory, tells_in_order_what_client_holder_and_server_have_seen_of_a_token) {
-    auto history = history_with_ghost_that_stayed();
+    auto history = history_with_orphan_that_stayed();
     history.faults = {{"the server stopped", 880 * ms, 980 * ms}, {"another time", 99'000 * ms, 99'001 * ms}};
     history.pauses = {{0, 900 * ms, 905 * ms}};
     const Tokens tokens = tokens_of(history);
@@ -876,25 +876,25 @@ TEST(CampaignChecker, takes_no_run_for_a_proof_in_which_no_visit_met_a_lock_or_a
 
 // ---- unequal clients ----
 
-int process_with(Manner manner) {
-    return static_cast<int>(std::ranges::find(cast, manner, &Part::manner) - cast.begin());
+int process_with(ClientKind client_kind) {
+    return static_cast<int>(std::ranges::find(cast, client_kind, &Part::client_kind) - cast.begin());
 }
 
 TEST(CampaignChecker, finds_a_client_that_was_served_late_or_never) {
-    History history{.waits = {{process_with(Manner::tries), 0, 1000 * ms, 11'000 * ms, true}}};
+    History history{.waits = {{process_with(ClientKind::tries), 0, 1000 * ms, 11'000 * ms, true}}};
     EXPECT_EQ(broken(history), Rules{});
     history.waits[0].to += ms;
     EXPECT_EQ(broken(history), Rules{"each is served"});
     history.waits[0].served = false;
     EXPECT_EQ(broken(history), Rules{"each is served"});
-    history.waits[0].process = process_with(Manner::slow_link);
+    history.waits[0].process = process_with(ClientKind::slow_link);
     EXPECT_EQ(broken(history), Rules{});
     history.waits[0].to = 20'000 * ms;
     EXPECT_EQ(broken(history), Rules{"each is served"});
 }
 
 TEST(CampaignChecker, lets_a_client_wait_longer_on_a_slow_machine) {
-    History history{.waits = {{process_with(Manner::polls), 0, 0, 15'000 * ms, true}}};
+    History history{.waits = {{process_with(ClientKind::polls), 0, 0, 15'000 * ms, true}}};
     history.overloads = {{0, 8000 * ms, 2}};
     EXPECT_EQ(broken(history), Rules{"each is served"});
     history.pauses = {{every_process, 9000 * ms, 10'000 * ms}};

@@ -156,7 +156,7 @@ TEST(CampaignKinds, finds_a_lock_delay_that_is_cut_short) {
     EXPECT_EQ(broken(history), Rules{"lock delay"}) << "the holder has not sent that release";
 }
 
-TEST(CampaignKinds, finds_a_ghost_with_a_lock_delay_and_none_in_the_first_key_of_lock_all) {
+TEST(CampaignKinds, finds_an_orphan_with_a_lock_delay_and_none_in_the_first_key_of_lock_all) {
     auto history = together({unlimited});
     history.operation_timeout = 250 * ms;
     history.tenures.clear();
@@ -166,7 +166,7 @@ TEST(CampaignKinds, finds_a_ghost_with_a_lock_delay_and_none_in_the_first_key_of
     auto delayed = history;
     delayed.lock_delays[token('a')] = 200 * ms;
     delayed.server.tenures[0].first_expiry = delayed.server.tenures[0].last_expiry = 1600;
-    EXPECT_EQ(broken(delayed), Rules{"ghost"});
+    EXPECT_EQ(broken(delayed), Rules{"orphan"});
     history.commands.push_back(
         {0, 0, token('a'), Asked::refresh, 1299 * ms, 1300 * ms, Result::reply, "100"});
     history.server.tenures[0].last_expiry = 1700;

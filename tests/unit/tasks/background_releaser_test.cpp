@@ -135,7 +135,7 @@ TEST_F(BackgroundReleaserTest, tries_the_others_though_one_has_failed_when_it_is
     EXPECT_NE(exists("one"), exists("two"));
 }
 
-TEST_F(BackgroundReleaserTest, names_a_key_until_its_release_is_answered_and_then_only_echoes) {
+TEST_F(BackgroundReleaserTest, names_a_key_until_its_release_is_answered_and_then_has_only_follow_ups) {
     BackgroundReleaser releaser{transport_, clock_, lines_, 1U, 1s};
     faults_.cut_link();
     releaser->take(in_doubt("k"), HolderIs::gone);

@@ -390,11 +390,11 @@ class Lease {
         return !may_lock_others_out();
     }
 
-    /// Whether every node has answered the release, so that only echoes remain. An echo is a release that is
+    /// Whether every node has answered the release, so that only follow-ups remain. A follow-up is a release that is
     /// repeated in case an acquire is executed late.
-    [[nodiscard]] bool only_echoes() const {
-        return algo::all_of(nodes_,
-                            [](const LeaseNode& node) { return node.answered() || node.pace.echoing(); });
+    [[nodiscard]] bool only_follow_ups() const {
+        return algo::all_of(
+            nodes_, [](const LeaseNode& node) { return node.answered() || node.pace.is_following_up(); });
     }
 
     /// The `KeyRecord`s of all nodes, packed for a `LockToken`. A request in flight counts as unanswered.
@@ -676,7 +676,7 @@ class Lease {
                 if (is_shared())
                     return commands.shared_claim(
                         form, terms_.key_ttl(),
-                        {manner_of_claim(index), terms_.fencing, try_.may_be_reserved, !terms_.has_shared,
+                        {wait_mode_of_claim(index), terms_.fencing, try_.may_be_reserved, !terms_.has_shared,
                          terms_.fencing_retention});
                 return claims_are_fenced()
                            ? fencing_.command(commands, form, terms_, vote().fencing_tolerance())
@@ -701,15 +701,15 @@ class Lease {
     [[nodiscard]] bool claims_are_fenced() const { return terms_.fencing && !fencing_steps_.are_needed(); }
 
     /// A holder that restores its key goes before the queue.
-    [[nodiscard]] Manner manner_of_claim(NodeIndex index) const {
-        if (phase_ != Phase::acquiring) return Manner::ignores_queue;
-        return manner_on(nodes_, index, key_.view(), terms_, try_);
+    [[nodiscard]] WaitMode wait_mode_of_claim(NodeIndex index) const {
+        if (phase_ != Phase::acquiring) return WaitMode::ignores_queue;
+        return wait_mode_on(nodes_, index, key_.view(), terms_, try_);
     }
 
     /// Whether the node's last command has named keys of the queue.
     [[nodiscard]] bool has_named_queue(NodeIndex index) const {
         const Verb verb = nodes_[index].exchange.verb();
-        if (verb == Verb::claim) return manner_of_claim(index) != Manner::ignores_queue;
+        if (verb == Verb::claim) return wait_mode_of_claim(index) != WaitMode::ignores_queue;
         return (verb == Verb::release || verb == Verb::probe) && hands_over(nodes_[index], terms_);
     }
 
@@ -727,7 +727,7 @@ class Lease {
         const KeyRecord& key = nodes_[index].key;
         const bool is_held = phase_ == Phase::held;
         // A refresh finds out what the acquire has done. A claim could not tell its own key from that one, and a release
-        // that overtook it would need echoes.
+        // that overtook it would need follow-up releases.
         if (is_held && (nodes_[index].has_key() || nodes_[index].was_not_awaited)) return Verb::refresh;
         if (is_shared()) return Verb::claim;
         if (terms_.fencing)

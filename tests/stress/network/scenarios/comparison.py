@@ -40,7 +40,7 @@ def beside_redis_py(rig: Rig, seconds: float) -> None:
         refusals = len(history.records(Kind.BUSY, since=healed))
         rig.report.show(
             f"  {name}: granted after {history.time_to_grant(healed):.1f} s, "
-            f"longest call {longest:.1f} s, {refusals} calls refused by a ghost"
+            f"longest call {longest:.1f} s, {refusals} calls refused by an orphan"
         )
 
 

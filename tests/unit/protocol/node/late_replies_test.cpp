@@ -51,10 +51,10 @@ std::size_t releases_of(LeaseScript& s, const std::function<void(std::size_t)>& 
     return count;
 }
 
-/// An echo comes each second.
+/// A follow-up release comes each second.
 constexpr std::size_t for_a_ttl = 30;
 
-TEST(LateRepliesTest, without_one_the_release_is_echoed_for_a_ttl) {
+TEST(LateRepliesTest, without_one_the_release_gets_follow_ups_for_a_ttl) {
     LeaseScript s{three_nodes};
     try_without_far_node(s, LeaseScript::taken());
     EXPECT_GT(releases_of(s), for_a_ttl);

@@ -134,7 +134,7 @@ TEST_F(EarlyClaim, is_not_needed_if_a_refresh_finds_the_key_of_the_acquire) {
     EXPECT_EQ(s_.lease.phase(), LeasePhase::held);
 }
 
-TEST_F(EarlyClaim, leaves_no_echo_if_the_release_overtakes_that_refresh) {
+TEST_F(EarlyClaim, leaves_no_follow_up_if_the_release_overtakes_that_refresh) {
     static_cast<void>(acquire_bare_quorum());
     s_.lease.forget_requests();
     static_cast<void>(next());

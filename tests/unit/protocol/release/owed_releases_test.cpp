@@ -168,7 +168,7 @@ TEST(OwedReleasesTest, finds_the_leases_of_a_key_that_some_nodes_have_yet_to_ans
     EXPECT_EQ(tokens, std::vector<std::string_view>{"wanted"});
 }
 
-TEST(OwedReleasesTest, a_lease_that_only_echoes_is_in_the_way_of_nobody) {
+TEST(OwedReleasesTest, a_lease_with_only_follow_ups_is_in_the_way_of_nobody) {
     OwedReleases owed{1s};
     owed.add(tried({LeaseScript::maybe_executed()}), HolderIs::unaware, origin);
     const Lease lease = owed.take_new().begin()->second;

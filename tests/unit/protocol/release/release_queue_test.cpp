@@ -26,7 +26,7 @@ Lease with_keys(std::size_t keys, std::size_t nodes) {
     return script.lease;
 }
 
-/// A lease whose acquire may still arrive, so that its release has echoes.
+/// A lease whose acquire may still arrive, so that its release has follow-ups.
 Lease in_doubt() {
     LeaseScript script;
     script.lease.begin({});
@@ -179,7 +179,7 @@ TEST(ReleaseQueueTest, drops_no_lease_that_may_lock_others_out) {
     EXPECT_TRUE(rig.queue.take_finished().empty());
 }
 
-TEST(ReleaseQueueTest, reports_a_free_lock_at_the_first_reply_and_when_an_echo_finds_the_key) {
+TEST(ReleaseQueueTest, reports_a_free_lock_at_the_first_reply_and_when_a_follow_up_finds_the_key) {
     Rig rig{1};
     rig.add(in_doubt());
     const auto is_free_after = [&](const Outcome& outcome) {
@@ -200,17 +200,17 @@ TEST(ReleaseQueueTest, reports_no_free_lock_for_a_failed_round) {
     for (const Request& request : sent) EXPECT_EQ(rig.answer(request), nullptr);
 }
 
-TEST(ReleaseQueueTest, pauses_echoes_after_a_slow_one_but_no_first_release) {
+TEST(ReleaseQueueTest, pauses_follow_ups_after_a_slow_one_but_no_first_release) {
     Rig rig{1};
     rig.add(in_doubt());
     rig.answer(rig.batch().at(0), LeaseScript::integer(0));
     ASSERT_TRUE(rig.batch().empty());
     rig.now = rig.queue.wake_at();
-    const Request echo = rig.batch().at(0);
+    const Request follow_up = rig.batch().at(0);
     rig.now += 20ms;
-    rig.answer(echo, LeaseScript::integer(0));
+    rig.answer(follow_up, LeaseScript::integer(0));
     const TimePoint end_of_pause = rig.now + 80ms;
-    // This lease has its first echo due after 50 ms.
+    // This lease has its first follow-up release due after 50 ms.
     rig.add(in_doubt());
     rig.answer(rig.batch().at(0), LeaseScript::integer(0));
     EXPECT_EQ(rig.queue.wake_at(), end_of_pause);
@@ -258,14 +258,14 @@ TEST(ReleaseQueueTest, ends_the_last_round_by_a_given_time_but_always_leaves_it_
     }
 }
 
-TEST(EchoPaceTest, pauses_four_times_as_long_as_echoes_took_up_to_a_limit) {
+TEST(FollowUpPaceTest, pauses_four_times_as_long_as_follow_ups_took_up_to_a_limit) {
     const TimePoint sent{1h};
-    EchoPace pace{100ms};
-    pace.note_echo(sent, sent + 10ms);
+    FollowUpPace pace{100ms};
+    pace.note_follow_up(sent, sent + 10ms);
     EXPECT_EQ(pace.pauses_until(), sent + 50ms);
-    pace.note_echo(sent, sent + 11ms);  // it overlaps with the first but for 1 ms
+    pace.note_follow_up(sent, sent + 11ms);  // it overlaps with the first but for 1 ms
     EXPECT_EQ(pace.pauses_until(), sent + 54ms);
-    pace.note_echo(sent + 1s, sent + 2s);
+    pace.note_follow_up(sent + 1s, sent + 2s);
     EXPECT_EQ(pace.pauses_until(), sent + 2100ms);
 }
 

@@ -28,7 +28,7 @@ struct TryTerms {
     /// A probe that finds a gap counts as a refusal.
     bool leaves_gaps = false;
     /// Of a shared claim.
-    Manner manner = Manner::tries;
+    WaitMode wait_mode = WaitMode::tries_once;
 
     // ---- the veto of a Redlock's queue ----------------------------------------------------------------
 

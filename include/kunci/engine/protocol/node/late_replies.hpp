@@ -23,7 +23,7 @@ inline void fill_late_reply(const std::shared_ptr<kunci::detail::LateReply>& lat
 }
 
 /// Learns what has become of the acquires on one node that were not awaited. A Redlock goes on with its quorum, so that
-/// is each acquire on a far node. Without its reply, the release would have to be echoed for a TTL.
+/// is each acquire on a far node. Without its reply, the release would need follow-ups for a TTL.
 ///
 /// Nothing waits for these replies, and they are no votes. The lease looks at them when it has another outcome.
 class LateReplies {

@@ -33,14 +33,14 @@ class ReleaseBackoff {
     void restart() { *this = {}; }
 
     /// Whether the release has been answered, and is repeated only in case an acquire is executed late.
-    [[nodiscard]] bool echoing() const { return echoing_; }
+    [[nodiscard]] bool is_following_up() const { return is_following_up_; }
 
     /// When the release no longer needs to be repeated.
     [[nodiscard]] TimePoint ends_at() const { return ends_at_; }
 
     /// Returns the pause before the next attempt. `answered`: the last attempt got a definite reply.
     [[nodiscard]] Duration next(bool answered, TimePoint now, Duration operation_timeout) {
-        if (answered != std::exchange(echoing_, answered)) {
+        if (answered != std::exchange(is_following_up_, answered)) {
             pause_ = shortest;
             ends_at_ = answered ? saturating_add(now, latest_arrival) : (TimePoint::max)();
         }
@@ -51,7 +51,7 @@ class ReleaseBackoff {
   private:
     Duration pause_ = shortest;
     TimePoint ends_at_ = (TimePoint::max)();
-    bool echoing_ = false;
+    bool is_following_up_ = false;
 };
 
 /// How an outcome has changed what a held lease knows of its key on a node.
@@ -181,7 +181,9 @@ struct LeaseNode {
     }
 
     /// Whether the key may be there, and the node has yet to answer the release.
-    [[nodiscard]] bool is_unreleased() const { return key.may_exist() && !answered() && !pace.echoing(); }
+    [[nodiscard]] bool is_unreleased() const {
+        return key.may_exist() && !answered() && !pace.is_following_up();
+    }
 
     /// Whether nothing is left to release on this node.
     [[nodiscard]] bool is_clean() const {

@@ -55,16 +55,16 @@ struct QueueTerms {
 };
 
 /// How the claim of a shared lock treats the waiters of that lock. See `scripts::shared_claim`.
-enum class Manner : std::uint8_t {
+enum class WaitMode : std::uint8_t {
     ignores_queue,
-    tries,    ///< Once.
-    hurries,  ///< It waits, but not for long enough to let a gap pass.
+    tries_once,
+    waits_briefly,  ///< Not for long enough to let a gap pass.
     waits,
 };
 
 /// The other arguments of that script.
 struct SharedTerms {
-    Manner manner;
+    WaitMode wait_mode;
     bool is_fenced;
     bool has_queued;
     bool tests_server;
@@ -116,16 +116,17 @@ class LockCommands {
 
     [[nodiscard]] Command shared_claim(scripts::Form form, Duration ttl, const SharedTerms& terms) const {
         KUNCI_ASSERT(is_whole_ms(ttl));
-        const bool with_queue = terms.manner != Manner::ignores_queue;
+        const bool with_queue = terms.wait_mode != WaitMode::ignores_queue;
         Command command =
             scripts::call(scripts::shared_claim, form, (with_queue ? 4 : 1) + (terms.is_fenced ? 1 : 0));
         command.add_key(key_);
         if (with_queue) add_queue(command);
         if (terms.is_fenced) command.add(kunci::detail::fencing_counter(key_).view());
         command.set_grant_test(&grants_claim).add(token_).add(in_ms(ttl));
-        command.add(terms.manner == Manner::waits     ? "waits"
-                    : terms.manner == Manner::hurries ? "hurries"
-                                                      : "tries");
+        // The script's own words for the modes.
+        command.add(terms.wait_mode == WaitMode::waits           ? "waits"
+                    : terms.wait_mode == WaitMode::waits_briefly ? "hurries"
+                                                                 : "tries");
         command.add(terms.has_queued ? "1" : "0").add(terms.tests_server ? "1" : "0");
         if (terms.is_fenced) add_retention(command, terms.fencing_retention);
         return command;

@@ -59,7 +59,7 @@ class ReleasePlan {
 
     /// Ends the pause of a release that the node has not answered, and starts its backoff anew.
     static void retry_now(LeaseNode& node, TimePoint now) {
-        if (node.pace.echoing()) return;
+        if (node.pace.is_following_up()) return;
         node.pace.restart();
         if (node.due) node.due = (std::min)(*node.due, now);
     }

@@ -119,7 +119,7 @@ class ReleaseQueue {
     /// Returns the leases that have left the queue since the last call.
     [[nodiscard]] Leases take_finished() noexcept { return std::exchange(finished_, {}); }
 
-    /// Whether the work is worth keeping a process alive. Echoes are not, nor are keys that lock nobody out.
+    /// Whether the work is worth keeping a process alive. Follow-up releases are not, nor are keys that lock nobody out.
     [[nodiscard]] bool is_urgent() const { return is_stopping() || leases_.any_blocks_others(); }
 
     /// Drops all leases, so that their keys expire.
@@ -133,12 +133,12 @@ class ReleaseQueue {
 
     [[nodiscard]] std::optional<Request> next_request(TimePoint now) {
         while (now < ends_at() && batch_size_ < max_batch && !is_window_full()) {
-            Entry* const entry = leases_.first_due(now, echoes_from());
+            Entry* const entry = leases_.first_due(now, follow_ups_from());
             if (entry == nullptr) break;
             if (is_excess(*entry)) {
                 finish(*entry);
             } else if (auto request = entry->second.next_request(now, paused(now), last_id_ + 1)) {
-                in_flight_.emplace(++last_id_, Release{entry, now, entry->first.only_echoes});
+                in_flight_.emplace(++last_id_, Release{entry, now, entry->first.only_follow_ups});
                 silent_.note_request(request->node, now);
                 ++batch_size_;
                 KUNCI_ASSERT(check_invariants());
@@ -171,7 +171,7 @@ class ReleaseQueue {
         note_pace(node, sent, outcome.has_reply(), now);
         in_flight_.erase(found);
         Lease& lease = sent.entry->second;
-        const bool had_answer = lease.only_echoes();
+        const bool had_answer = lease.only_follow_ups();
         const bool has_blocked = blocks_others(lease);
         const Verdict* verdict = lease.on_outcome(node, id, outcome, now);
         schedule(*sent.entry, now);
@@ -179,7 +179,7 @@ class ReleaseQueue {
         // The lock may be free even if the first reply found no key: an earlier command that got no reply may
         // have released it.
         const bool released = verdict != nullptr && verdict->answer == Verdict::Answer::yes;
-        const bool has_answer = !had_answer && lease.only_echoes();
+        const bool has_answer = !had_answer && lease.only_follow_ups();
         const bool may_be_free = (released || has_answer) && lease.may_free_the_lock() &&
                                  !only_leaves_queue(lease) && !is_stopping();
         KUNCI_ASSERT(check_invariants());
@@ -188,7 +188,7 @@ class ReleaseQueue {
 
     [[nodiscard]] TimePoint wake_at() const {
         if (is_window_full()) return ends_at();  // wait for an outcome first
-        return (std::min)(ends_at(), leases_.due_at(echoes_from()));
+        return (std::min)(ends_at(), leases_.due_at(follow_ups_from()));
     }
 
     [[nodiscard]] bool awaits_outcomes(TimePoint now) const { return !leases_.empty() && now < ends_at(); }
@@ -208,7 +208,7 @@ class ReleaseQueue {
     struct Release {
         Entry* entry;
         TimePoint sent_at;
-        bool is_echo;
+        bool is_follow_up;
     };
 
     enum class Round { not_yet, started, done };
@@ -221,8 +221,8 @@ class ReleaseQueue {
     }
 
     [[nodiscard]] bool is_stopping() const { return stop_by_ != (TimePoint::max)(); }
-    [[nodiscard]] TimePoint echoes_from() const {
-        return is_stopping() ? (TimePoint::min)() : echoes_.pauses_until();
+    [[nodiscard]] TimePoint follow_ups_from() const {
+        return is_stopping() ? (TimePoint::min)() : follow_ups_.pauses_until();
     }
 
     void begin_last_round(TimePoint now) {
@@ -297,7 +297,7 @@ class ReleaseQueue {
             silent_.note_silence(node, sent.sent_at);
             window_.note_silence();
         }
-        if (sent.is_echo) echoes_.note_echo(sent.sent_at, now);
+        if (sent.is_follow_up) follow_ups_.note_follow_up(sent.sent_at, now);
     }
 
     /// When to stop, even if work is left.
@@ -332,7 +332,7 @@ class ReleaseQueue {
     std::size_t batch_size_ = 0;
     SilentNodes silent_;
     SendWindow window_{short_time()};
-    EchoPace echoes_{short_time()};
+    FollowUpPace follow_ups_{short_time()};
     TimePoint stop_by_ = (TimePoint::max)();
     TimePoint heard_at_ = (TimePoint::min)();  // the last reply, or the stop if that is later
     // Invariant: begins only after `stop`.

@@ -15,10 +15,10 @@ namespace kunci::protocol {
 
 /// Whether `lease` has an unanswered release, and keys that may keep the lock from other clients.
 [[nodiscard]] inline bool blocks_others(const Lease& lease) {
-    return !lease.only_echoes() && lease.may_lock_others_out();
+    return !lease.only_follow_ups() && lease.may_lock_others_out();
 }
 
-/// The leases of a `ReleaseQueue`, in the order in which they are due. Echoes have an order of their own, because they
+/// The leases of a `ReleaseQueue`, in the order in which they are due. Follow-ups have an order of their own, because they
 /// are paced. It never allocates, and a lease keeps its address. Not thread-safe.
 class ReleaseSchedule {
   public:
@@ -26,11 +26,12 @@ class ReleaseSchedule {
         std::uint64_t number;  ///< Unique. Of two leases that are due together, the lower number goes first.
         TimePoint due = (TimePoint::min)();
         // What the lease said when it was last scheduled:
-        bool only_echoes = false;
+        bool only_follow_ups = false;
         bool blocks_others = false;
 
         friend bool operator<(const Position& a, const Position& b) {
-            return std::tie(a.only_echoes, a.due, a.number) < std::tie(b.only_echoes, b.due, b.number);
+            return std::tie(a.only_follow_ups, a.due, a.number) <
+                   std::tie(b.only_follow_ups, b.due, b.number);
         }
     };
     using Leases = std::map<Position, Lease>;
@@ -60,27 +61,30 @@ class ReleaseSchedule {
         blocking_ = 0;
     }
 
-    /// Returns null if no lease is due at `now`. Echoes go last, and not before `echoes_from`.
-    [[nodiscard]] Entry* first_due(TimePoint now, TimePoint echoes_from) {
+    /// Returns null if no lease is due at `now`. Follow-up releases go last, and not before `follow_ups_from`.
+    [[nodiscard]] Entry* first_due(TimePoint now, TimePoint follow_ups_from) {
         const auto first = leases_.begin();
-        if (first != leases_.end() && !first->first.only_echoes && first->first.due <= now) return &*first;
-        const auto echo = leases_.lower_bound(before_echoes());
-        return echo != leases_.end() && (std::max)(echo->first.due, echoes_from) <= now ? &*echo : nullptr;
+        if (first != leases_.end() && !first->first.only_follow_ups && first->first.due <= now)
+            return &*first;
+        const auto follow_up = leases_.lower_bound(before_follow_ups());
+        return follow_up != leases_.end() && (std::max)(follow_up->first.due, follow_ups_from) <= now
+                   ? &*follow_up
+                   : nullptr;
     }
 
     /// The earliest time at which `first_due` returns a lease.
-    [[nodiscard]] TimePoint due_at(TimePoint echoes_from) const {
-        const auto echo = leases_.lower_bound(before_echoes());
+    [[nodiscard]] TimePoint due_at(TimePoint follow_ups_from) const {
+        const auto follow_up = leases_.lower_bound(before_follow_ups());
         const TimePoint of_release =
-            echo != leases_.begin() ? leases_.begin()->first.due : (TimePoint::max)();
-        if (echo == leases_.end()) return of_release;
-        return (std::min)(of_release, (std::max)(echo->first.due, echoes_from));
+            follow_up != leases_.begin() ? leases_.begin()->first.due : (TimePoint::max)();
+        if (follow_up == leases_.end()) return of_release;
+        return (std::min)(of_release, (std::max)(follow_up->first.due, follow_ups_from));
     }
 
   private:
-    [[nodiscard]] static Position before_echoes() { return {.number = 0, .only_echoes = true}; }
+    [[nodiscard]] static Position before_follow_ups() { return {.number = 0, .only_follow_ups = true}; }
     [[nodiscard]] static Position position_of(const Entry& entry, TimePoint due) {
-        return {entry.first.number, due, entry.second.only_echoes(), blocks_others(entry.second)};
+        return {entry.first.number, due, entry.second.only_follow_ups(), blocks_others(entry.second)};
     }
 
     Entry& insert(Leases::node_type node, const Position& position) noexcept {

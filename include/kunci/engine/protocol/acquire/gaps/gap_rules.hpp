@@ -29,9 +29,10 @@ namespace kunci::protocol::gaps {
 }
 
 /// How a claim of a shared lock that begins `now` treats the queue and its gaps.
-[[nodiscard]] inline Manner manner_of(const RetryPolicy& policy, std::int64_t limit, TimePoint now) {
-    if (policy.once()) return Manner::tries;
-    return saturating_until(now, policy.ends_at()) >= time_for_gap(limit) ? Manner::waits : Manner::hurries;
+[[nodiscard]] inline WaitMode wait_mode_of(const RetryPolicy& policy, std::int64_t limit, TimePoint now) {
+    if (policy.once()) return WaitMode::tries_once;
+    return saturating_until(now, policy.ends_at()) >= time_for_gap(limit) ? WaitMode::waits
+                                                                          : WaitMode::waits_briefly;
 }
 
 /// Whether a caller leaves a gap that its probe finds, because it can wait in the queue. Otherwise short-lived processes

@@ -21,12 +21,13 @@ namespace kunci::protocol {
 }
 
 /// How a try for a shared lock treats the queue on the node at `index`. Only the node of the queue has gaps.
-[[nodiscard]] inline Manner manner_on(const LeaseNodes& nodes, NodeIndex index, std::string_view key,
-                                      const LeaseTerms& terms, const TryTerms& try_terms) {
+[[nodiscard]] inline WaitMode wait_mode_on(const LeaseNodes& nodes, NodeIndex index, std::string_view key,
+                                           const LeaseTerms& terms, const TryTerms& try_terms) {
     const bool heeds_queue =
         terms.heeds_queue() && hands_over(nodes[index], terms) && LockCommands::has_queue(key);
-    if (!heeds_queue) return Manner::ignores_queue;
-    return index == terms.queue_node ? try_terms.manner : (std::min)(try_terms.manner, Manner::hurries);
+    if (!heeds_queue) return WaitMode::ignores_queue;
+    return index == terms.queue_node ? try_terms.wait_mode
+                                     : (std::min)(try_terms.wait_mode, WaitMode::waits_briefly);
 }
 
 /// Call after the outcome of each command. Returns true if the command has named keys of the queue, and is repeated at

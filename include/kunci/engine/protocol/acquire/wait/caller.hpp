@@ -385,7 +385,8 @@ class Caller {
             .reserved_on = reserved_on,
             .shows_intent = history_.shows_intent,
             .leaves_gaps = leaves_gaps_,
-            .manner = shares_turn ? Manner::ignores_queue : gaps::manner_of(policy_, terms().limit, now),
+            .wait_mode =
+                shares_turn ? WaitMode::ignores_queue : gaps::wait_mode_of(policy_, terms().limit, now),
             .handed_over_on = history_.handed_over_on,
             .looks_past_queue = claim_ == Claim::past_orphan,
             .own_orphans = history_.own_orphans,

@@ -38,7 +38,7 @@ inline constexpr Duration longest_rest = std::chrono::seconds{1};
 }
 
 /// Until when a cancelled caller that need not block awaits the outcomes in flight. They tell what it must release, and
-/// so save the echoes. A Redlock waits briefly, because its keys on the other nodes wait too.
+/// so save the follow-up releases. A Redlock waits briefly, because its keys on the other nodes wait too.
 [[nodiscard]] inline TimePoint last_outcomes_by(TimePoint cancelled_at, const LeaseTerms& terms) {
     return saturating_add(cancelled_at,
                           terms.nodes > 1 ? moment : background_timeout(terms.operation_timeout));

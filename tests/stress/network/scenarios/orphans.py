@@ -1,4 +1,4 @@
-"""A ghost is the key of an acquire that its client has given up. It keeps a lock taken that nobody holds."""
+"""An orphan is the key of an acquire that its client has given up. It keeps a lock taken that nobody holds."""
 
 import time
 from collections.abc import Sequence
@@ -48,7 +48,7 @@ def sending_ports(host: Host) -> set[int]:
 def heal_and_watch(rig: Rig, deployment: Deployment, host: Host, clients: Sequence[Client]) -> float:
     """Watches the servers until the host's kernel has nothing left to deliver. Returns the time of the healing.
 
-    No client here holds a lock for longer than a moment. So a key that keeps its value is a ghost.
+    No client here holds a lock for longer than a moment. So a key that keeps its value is an orphan.
     """
     stragglers = sending_ports(host)
     healed = settled = rig.faults.heal()
@@ -65,8 +65,8 @@ def heal_and_watch(rig: Rig, deployment: Deployment, host: Host, clients: Sequen
             _, key, _ = found
             stays[key] = max(stays.get(key, 0), looked - first_seen.setdefault(found, now()))
         time.sleep(LOOK_INTERVAL)
-    ghosts = "".join(f", {key}" for key, seconds in sorted(stays.items()) if seconds > RECOVERY)
-    rig.report.time(f"longest stay of a key after healing{ghosts}", max(stays.values(), default=0), RECOVERY)
+    orphans = "".join(f", {key}" for key, seconds in sorted(stays.items()) if seconds > RECOVERY)
+    rig.report.time(f"longest stay of a key after healing{orphans}", max(stays.values(), default=0), RECOVERY)
     return healed
 
 
@@ -156,15 +156,15 @@ def defaults(rig: Rig) -> None:
     rig.report.time("calls refused though nobody held the lock", last_refusal - healed, RECOVERY)
 
 
-Scenario("ghosts").plays(requests_lost, Single)
-Scenario("ghosts-tls", tls=True).plays(requests_lost, Single)
-Scenario("ghosts-ipv6", family=IPV6).plays(requests_lost, Single)
-Scenario("ghosts-redlock").plays(requests_lost, Redlock)
-Scenario("ghosts-sentinel").plays(requests_lost, Sentinel)
-Scenario("ghosts-cluster").plays(requests_lost, Cluster)
-Scenario("ghosts-replies-lost").plays(replies_lost, Single)
-Scenario("ghosts-replies-lost-tls", tls=True).plays(replies_lost, Single)
-Scenario("ghosts-replies-lost-redlock").plays(replies_lost, Redlock)
-Scenario("ghosts-replies-lost-sentinel").plays(replies_lost, Sentinel)
-Scenario("ghosts-replies-lost-cluster").plays(replies_lost, Cluster)
-Scenario("ghosts-defaults").plays(defaults)
+Scenario("orphans").plays(requests_lost, Single)
+Scenario("orphans-tls", tls=True).plays(requests_lost, Single)
+Scenario("orphans-ipv6", family=IPV6).plays(requests_lost, Single)
+Scenario("orphans-redlock").plays(requests_lost, Redlock)
+Scenario("orphans-sentinel").plays(requests_lost, Sentinel)
+Scenario("orphans-cluster").plays(requests_lost, Cluster)
+Scenario("orphans-replies-lost").plays(replies_lost, Single)
+Scenario("orphans-replies-lost-tls", tls=True).plays(replies_lost, Single)
+Scenario("orphans-replies-lost-redlock").plays(replies_lost, Redlock)
+Scenario("orphans-replies-lost-sentinel").plays(replies_lost, Sentinel)
+Scenario("orphans-replies-lost-cluster").plays(replies_lost, Cluster)
+Scenario("orphans-defaults").plays(defaults)

@@ -14,15 +14,15 @@
 namespace kunci::campaign {
 
 /// The rule for keys that nobody holds: a command without an answer may be executed when its tenure has ended, and make
-/// the key again. That is no fault, but its client has to take such a ghost away soon.
+/// the key again. That is no fault, but its client has to take such an orphan away soon.
 ///
 /// Soon is within two operation timeouts, longer only by as much as the process or the machine stood still meanwhile.
-/// Whether that was so is judged by the server's record: the ghost was deleted, and not left to expire. It may be left
+/// Whether that was so is judged by the server's record: the orphan was deleted, and not left to expire. It may be left
 /// to expire if its client asked for an end in time and could not get through, or was answered with an error; if the
-/// client was killed, or destroyed its locks; or if the ghost came more than one TTL after the end of its tenure.
-class GhostRule {
+/// client was killed, or destroyed its locks; or if the orphan came more than one TTL after the end of its tenure.
+class OrphanRule {
   public:
-    GhostRule(const History& history, std::vector<Violation>& violations)
+    OrphanRule(const History& history, std::vector<Violation>& violations)
         : history_{history}, violations_{violations} {}
 
     void check(std::string_view token, const TokenHistory& of_token) {
@@ -36,8 +36,8 @@ class GhostRule {
                                    std::string{token}});
         }
         for (const ServerTenure* each : of_token.on_server) {
-            if (each->end == End::expired && is_ghost(*each, of_token) && !is_excused(*each, of_token)) {
-                violations_.push_back({"ghost",
+            if (each->end == End::expired && is_orphan(*each, of_token) && !is_excused(*each, of_token)) {
+                violations_.push_back({"orphan",
                                        each->key + ", token " + short_form(token) +
                                            " was nobody's, and blocked everybody until it expired",
                                        std::string{token}});
@@ -47,7 +47,7 @@ class GhostRule {
 
   private:
     /// Whether nobody was to use the key when it was made, or any more after that.
-    [[nodiscard]] bool is_ghost(const ServerTenure& key, const TokenHistory& of_token) const {
+    [[nodiscard]] bool is_orphan(const ServerTenure& key, const TokenHistory& of_token) const {
         if (of_token.ended() == 0) return false;
         return of_token.held == nullptr || made_at(history_, key) > of_token.ended();
     }

@@ -33,11 +33,11 @@ struct ClusterShare {
 
 /// One server that `kunci doctor` examines, and the keys that the checks may write there. No other client
 /// uses those keys.
-class Patient {
+class ExaminedServer {
   public:
     /// Sends nothing. Throws `std::invalid_argument` if the URL or an option is invalid.
     /// `share`: only for a master that a cluster URL has led to.
-    Patient(std::string url, const ServerOptions& options, std::optional<ClusterShare> share)
+    ExaminedServer(std::string url, const ServerOptions& options, std::optional<ClusterShare> share)
         : url_{std::move(url)}, options_{options}, share_{std::move(share)} {}
 
     /// Returns another connection, with the URL that the user has given.

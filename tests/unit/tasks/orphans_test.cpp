@@ -1,5 +1,5 @@
-// A command of a tenure that ended may still be under way, and make the key again when it comes: a ghost, which nobody
-// holds and which would block everybody for one TTL. Whatever door the tenure left by, its client lays it.
+// A command of a tenure that ended may still be under way, and make the key again when it comes: an orphan, which nobody
+// holds and which would block everybody for one TTL. However the tenure has ended, its client removes it.
 #include <kunci/kunci.hpp>
 #include <kunci/testing.hpp>
 
@@ -26,12 +26,12 @@ using kunci::TimePoint;
 using kunci::test::ModelBench;
 using kunci::test::StopAwaiter;
 
-class Ghosts : public ::testing::Test {
+class Orphans : public ::testing::Test {
   protected:
     static constexpr Duration operation_timeout = 1s;
     static constexpr Duration ttl = 30s;
 
-    Ghosts() {
+    Orphans() {
         for (const auto& script : {kunci::scripts::claim, kunci::scripts::refresh, kunci::scripts::release}) {
             bench_.server.command({"SCRIPT", "LOAD", script.text});
         }
@@ -62,11 +62,11 @@ class Ghosts : public ::testing::Test {
     /// Lets the first attempt reach the server now. `helpers`: how many threads of the client then sleep: the background
     /// releaser, the timer if there is a guard, and the refresher if it refreshes. One less, and time may run away from the
     /// releaser before its thread has begun.
-    void expect_ghost_to_be_laid(std::size_t helpers) {
+    void expect_orphan_to_be_removed(std::size_t helpers) {
         ASSERT_TRUE(bench_.clock.await_sleepers(helpers)) << "nobody looks after it";
         ASSERT_FALSE(exists());
         ASSERT_GE(bench_.faults.let_go(), 1U);
-        ASSERT_TRUE(exists()) << "there is no ghost to be laid";
+        ASSERT_TRUE(exists()) << "there is no orphan to be removed";
         expect_gone_in_time(helpers);
     }
 
@@ -93,59 +93,59 @@ class Ghosts : public ::testing::Test {
     ModelBench bench_;
 };
 
-TEST_F(Ghosts, of_a_guard_that_was_released_are_laid) {
+TEST_F(Orphans, of_a_guard_that_was_released_are_removed) {
     auto guard = guard_in_doubt();
     EXPECT_TRUE(guard.release());
-    expect_ghost_to_be_laid(2);
+    expect_orphan_to_be_removed(2);
 }
 
-TEST_F(Ghosts, of_a_guard_whose_scope_has_ended_are_laid) {
+TEST_F(Orphans, of_a_guard_whose_scope_has_ended_are_removed) {
     { const auto guard = guard_in_doubt(); }
-    expect_ghost_to_be_laid(2);
+    expect_orphan_to_be_removed(2);
 }
 
-TEST_F(Ghosts, of_a_token_that_was_released_are_laid) {
+TEST_F(Orphans, of_a_token_that_was_released_are_removed) {
     auto token = token_in_doubt();
     EXPECT_TRUE(bench_.locks.release(token));
-    expect_ghost_to_be_laid(1);
+    expect_orphan_to_be_removed(1);
 }
 
-TEST_F(Ghosts, of_a_token_that_was_refreshed_and_copied_are_laid) {
+TEST_F(Orphans, of_a_token_that_was_refreshed_and_copied_are_removed) {
     auto token = token_in_doubt();
     EXPECT_TRUE(bench_.locks.refresh(token, ttl));
     const kunci::LockToken copy = token;
     EXPECT_TRUE(bench_.locks.release(copy));
-    expect_ghost_to_be_laid(1);
+    expect_orphan_to_be_removed(1);
 }
 
-TEST_F(Ghosts, of_a_release_that_failed_are_laid) {
+TEST_F(Orphans, of_a_release_that_failed_are_removed) {
     auto token = token_in_doubt();
     bench_.faults.drop_reply({.command = "EVALSHA", .times = 2});
     std::error_code error;
     EXPECT_FALSE(bench_.locks.release(token, error));
     EXPECT_TRUE(error == Errc::maybe_executed);
-    expect_ghost_to_be_laid(1);
+    expect_orphan_to_be_removed(1);
 }
 
-TEST_F(Ghosts, of_a_guard_whose_key_was_deleted_are_laid_though_the_guard_lives) {
+TEST_F(Orphans, of_a_guard_whose_key_was_deleted_are_removed_though_the_guard_lives) {
     const auto guard = guard_in_doubt(true);
     StopAwaiter lost{guard.stop_token()};
     bench_.server.command({"DEL", "lock:k"});
     bench_.clock.advance(ttl / 3);
     ASSERT_TRUE(lost.await());
-    expect_ghost_to_be_laid(3);
+    expect_orphan_to_be_removed(3);
 }
 
-TEST_F(Ghosts, of_a_guard_whose_lease_ran_out_are_laid_though_the_guard_lives) {
+TEST_F(Orphans, of_a_guard_whose_lease_ran_out_are_removed_though_the_guard_lives) {
     const auto guard = guard_in_doubt();
     StopAwaiter lost{guard.stop_token()};
     bench_.clock.advance(ttl);
     ASSERT_TRUE(lost.await());
     bench_.clock.advance(1s);  // the key has expired
-    expect_ghost_to_be_laid(2);
+    expect_orphan_to_be_removed(2);
 }
 
-TEST_F(Ghosts, of_an_acquire_that_was_refused_in_the_end_are_laid) {
+TEST_F(Orphans, of_an_acquire_that_was_refused_in_the_end_are_removed) {
     bench_.faults.hold_request({.command = "SET"});
     const auto owner = bench_.stranger.acquire("k");
     {
@@ -153,10 +153,10 @@ TEST_F(Ghosts, of_an_acquire_that_was_refused_in_the_end_are_laid) {
         EXPECT_FALSE(bench_.locks.try_lock("k", {.ttl = ttl, .wait_timeout = 1500ms}));
     }
     EXPECT_TRUE(bench_.stranger.release(owner));
-    expect_ghost_to_be_laid(1);
+    expect_orphan_to_be_removed(1);
 }
 
-TEST_F(Ghosts, of_an_acquire_that_failed_are_laid) {
+TEST_F(Orphans, of_an_acquire_that_failed_are_removed) {
     bench_.faults.hold_request({.command = "SET", .then_cut_link = true});
     std::error_code error;
     {
@@ -165,10 +165,10 @@ TEST_F(Ghosts, of_an_acquire_that_failed_are_laid) {
     }
     EXPECT_TRUE(error == Errc::maybe_executed) << error.message();
     bench_.faults.mend_link();
-    expect_ghost_to_be_laid(1);
+    expect_orphan_to_be_removed(1);
 }
 
-TEST_F(Ghosts, of_an_acquire_that_was_cancelled_are_laid) {
+TEST_F(Orphans, of_an_acquire_that_was_cancelled_are_removed) {
     bench_.faults.hold_request({.command = "SET"});
     const auto owner = bench_.stranger.acquire("k");
     std::stop_source cancel;
@@ -182,10 +182,10 @@ TEST_F(Ghosts, of_an_acquire_that_was_cancelled_are_laid) {
     EXPECT_TRUE(error == Errc::cancelled);
     canceller.join();
     EXPECT_TRUE(bench_.stranger.release(owner));
-    expect_ghost_to_be_laid(1);
+    expect_orphan_to_be_removed(1);
 }
 
-TEST_F(Ghosts, that_have_come_are_laid_once_more_by_a_client_that_is_destroyed) {
+TEST_F(Orphans, that_have_come_are_removed_once_more_by_a_client_that_is_destroyed) {
     kunci::testing::FaultPlan faults{bench_.clock};
     std::optional<
         kunci::DistributedLock<kunci::testing::FaultyConnection<kunci::testing::InMemoryConnection>>>
@@ -201,14 +201,14 @@ TEST_F(Ghosts, that_have_come_are_laid_once_more_by_a_client_that_is_destroyed) 
     EXPECT_FALSE(exists());
 }
 
-TEST_F(Ghosts, are_awaited_for_one_ttl) {
+TEST_F(Orphans, are_awaited_for_one_ttl) {
     auto token = token_in_doubt();
     EXPECT_TRUE(bench_.locks.release(token));
     pass(ttl - 1s, 1);
-    expect_ghost_to_be_laid(1);
+    expect_orphan_to_be_removed(1);
 }
 
-TEST_F(Ghosts, are_not_looked_for_after_one_ttl) {
+TEST_F(Orphans, are_not_looked_for_after_one_ttl) {
     auto token = token_in_doubt();
     EXPECT_TRUE(bench_.locks.release(token));
     pass(ttl - 1s, 1);
@@ -219,7 +219,7 @@ TEST_F(Ghosts, are_not_looked_for_after_one_ttl) {
     EXPECT_LE(sent, 2 * static_cast<std::size_t>(ttl / operation_timeout)) << "one each operation timeout";
 }
 
-TEST_F(Ghosts, do_not_touch_the_next_owner) {
+TEST_F(Orphans, do_not_touch_the_next_owner) {
     auto token = token_in_doubt();
     EXPECT_TRUE(bench_.locks.release(token));
     const auto owner = bench_.stranger.acquire("k");
@@ -228,16 +228,16 @@ TEST_F(Ghosts, do_not_touch_the_next_owner) {
     EXPECT_EQ(bench_.server.command({"GET", "lock:k"}).text(), owner.token());
 }
 
-TEST_F(Ghosts, are_laid_in_time_though_an_echo_has_taken_long) {
+TEST_F(Orphans, are_removed_in_time_though_a_follow_up_has_taken_long) {
     auto token = token_in_doubt();
     EXPECT_TRUE(bench_.locks.release(token));
     ASSERT_TRUE(bench_.clock.await_sleepers(1));
     bench_.faults.delay(operation_timeout - 100ms, {.command = "EVALSHA"});
     while (!bench_.faults.used_up()) ASSERT_NO_FATAL_FAILURE(pass(50ms, 1));
-    expect_ghost_to_be_laid(1);
+    expect_orphan_to_be_removed(1);
 }
 
-TEST_F(Ghosts, are_not_looked_for_when_the_claim_has_found_the_key_of_the_lost_attempt) {
+TEST_F(Orphans, are_not_looked_for_when_the_claim_has_found_the_key_of_the_lost_attempt) {
     bench_.faults.drop_reply({.command = "SET"});
     auto token = bench_.locks.acquire("k", {.ttl = ttl, .wait_timeout = 5s});
     const std::size_t sent = bench_.server.command_count();
@@ -247,7 +247,7 @@ TEST_F(Ghosts, are_not_looked_for_when_the_claim_has_found_the_key_of_the_lost_a
 }
 
 // A refresh whose answers are lost is executed all the same: the key would outlive the lease by up to one TTL.
-TEST_F(Ghosts, that_refreshes_without_an_answer_keep_alive_are_laid_when_the_lease_is_lost) {
+TEST_F(Orphans, that_refreshes_without_an_answer_keep_alive_are_removed_when_the_lease_is_lost) {
     const auto guard = bench_.locks.lock("k", {.ttl = 3s});
     StopAwaiter lost{guard.stop_token()};
     bench_.faults.drop_reply({.command = "EVALSHA", .times = 100});
@@ -262,7 +262,7 @@ TEST_F(Ghosts, that_refreshes_without_an_answer_keep_alive_are_laid_when_the_lea
 
 // ---- the client's own next try ----
 
-TEST_F(Ghosts, do_not_lock_out_the_client_that_left_them) {
+TEST_F(Orphans, do_not_lock_out_the_client_that_left_them) {
     for (const Duration wait : {Duration{0ms}, Duration{2s}}) {
         bench_.faults.drop_reply({.command = "SET", .then_cut_link = true});
         std::error_code error;
@@ -273,7 +273,7 @@ TEST_F(Ghosts, do_not_lock_out_the_client_that_left_them) {
         bench_.faults.mend_link();
         const TimePoint asked = bench_.clock.now();
         auto token = bench_.locks.try_acquire("k", {.ttl = ttl, .wait_timeout = wait});
-        ASSERT_TRUE(token) << "refused by its own ghost";
+        ASSERT_TRUE(token) << "refused by its own orphan";
         EXPECT_EQ(bench_.clock.now(), asked) << "at once";
         EXPECT_EQ(bench_.server.command({"GET", "lock:k"}).text(), token->token());
         EXPECT_TRUE(bench_.locks.release(*token));
@@ -291,7 +291,7 @@ struct HookedConnection {
     const std::function<void()>* behind_set;
 };
 
-TEST_F(Ghosts, do_not_lock_out_the_client_though_the_background_lays_them_at_that_moment) {
+TEST_F(Orphans, do_not_lock_out_the_client_though_the_background_removes_them_at_that_moment) {
     std::function<void()> behind_set = [] {};
     kunci::DistributedLock locks{HookedConnection{bench_.connect(), &behind_set}, bench_.clock};
     bench_.faults.drop_reply({.command = "SET", .then_cut_link = true});
@@ -300,17 +300,17 @@ TEST_F(Ghosts, do_not_lock_out_the_client_though_the_background_lays_them_at_tha
     ASSERT_TRUE(bench_.clock.await_sleepers(1));
     bench_.faults.mend_link();
     behind_set = [&] { expect_gone_in_time(1); };
-    EXPECT_TRUE(locks.try_acquire("k", {.ttl = ttl})) << "refused by its own ghost";
+    EXPECT_TRUE(locks.try_acquire("k", {.ttl = ttl})) << "refused by its own orphan";
 }
 
-TEST_F(Ghosts, do_not_make_a_client_ask_twice_for_what_a_stranger_holds) {
+TEST_F(Orphans, do_not_make_a_client_ask_twice_for_what_a_stranger_holds) {
     const auto owner = bench_.stranger.acquire("k");
     const std::size_t sent = bench_.server.command_count();
     EXPECT_FALSE(bench_.locks.try_lock("k"));
     EXPECT_EQ(bench_.server.command_count(), sent + 1);
 }
 
-TEST_F(Ghosts, delay_a_try_by_one_timeout_if_their_release_hangs) {
+TEST_F(Orphans, delay_a_try_by_one_timeout_if_their_release_hangs) {
     std::error_code error;
     bench_.faults.drop_reply({.command = "SET", .then_cut_link = true});
     EXPECT_FALSE(bench_.locks.try_acquire("k", {.ttl = ttl}, error));
@@ -323,7 +323,7 @@ TEST_F(Ghosts, delay_a_try_by_one_timeout_if_their_release_hangs) {
     EXPECT_EQ(bench_.clock.now(), asked + operation_timeout);
 }
 
-TEST_F(Ghosts, leave_a_client_refused_that_cannot_give_them_back) {
+TEST_F(Orphans, leave_a_client_refused_that_cannot_give_them_back) {
     bench_.faults.drop_reply({.command = "SET", .then_cut_link = true});
     std::error_code error;
     EXPECT_FALSE(bench_.locks.try_acquire("k", {.ttl = ttl}, error));
