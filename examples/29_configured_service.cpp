@@ -1,5 +1,5 @@
 // A service with threads: it reads its URLs from a secret file, leads until SIGTERM or SIGINT comes, and then leaves no
-// lock behind. Usage: 29_configured_service <file> [min_uptime]. examples/with_sigterm starts a server, and sends the
+// lock behind. Usage: 29_configured_service <file> [min_uptime]. tests/support/launchers/with_sigterm starts a server, and sends the
 // signal.
 #include <kunci/hiredis.hpp>
 

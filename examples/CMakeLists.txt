@@ -103,19 +103,19 @@ foreach(file IN LISTS examples)
         continue()
     elseif(name STREQUAL "11_redlock")
         kunci_add_test(example.${name} LABEL example
-            COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/with_five_servers" $<TARGET_FILE:${target}>)
+            COMMAND bash "${PROJECT_SOURCE_DIR}/tests/support/launchers/with_five_servers" $<TARGET_FILE:${target}>)
     elseif(name MATCHES "^2[12]_(sentinel|cluster)$")
         kunci_add_test(example.${name} LABEL example
-            COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/with_${CMAKE_MATCH_1}" $<TARGET_FILE:${target}>)
+            COMMAND bash "${PROJECT_SOURCE_DIR}/tests/support/launchers/with_${CMAKE_MATCH_1}" $<TARGET_FILE:${target}>)
     elseif(name STREQUAL "23_service")
         kunci_add_test(example.${name} LABEL example
-            COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/with_sigterm" $<TARGET_FILE:${target}>)
+            COMMAND bash "${PROJECT_SOURCE_DIR}/tests/support/launchers/with_sigterm" $<TARGET_FILE:${target}>)
     elseif(name STREQUAL "29_configured_service")
         kunci_add_test(example.${name} LABEL example
-            COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/with_sigterm" $<TARGET_FILE:${target}> file)
+            COMMAND bash "${PROJECT_SOURCE_DIR}/tests/support/launchers/with_sigterm" $<TARGET_FILE:${target}> file)
     elseif(name STREQUAL "28_metrics")
         kunci_add_test(example.${name} LABEL example
-            COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/with_scrapes" $<TARGET_FILE:${target}>)
+            COMMAND bash "${PROJECT_SOURCE_DIR}/tests/support/launchers/with_scrapes" $<TARGET_FILE:${target}>)
     else()
         kunci_add_test(example.${name} LABEL ${label} REDIS COMMAND $<TARGET_FILE:${target}>)
     endif()

@@ -91,7 +91,7 @@ foreach(file IN LISTS released_without_redis released_with_hiredis released_with
     set(launcher "")
     set(arguments "argc - 1, argv + 1")
     if(name MATCHES "_(sentinel|cluster)$")
-        set(launcher bash "${PROJECT_SOURCE_DIR}/examples/with_${CMAKE_MATCH_1}")
+        set(launcher bash "${PROJECT_SOURCE_DIR}/tests/support/launchers/with_${CMAKE_MATCH_1}")
     elseif(file IN_LIST released_with_redis)
         set(redis REDIS)
     else()

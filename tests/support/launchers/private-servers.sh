@@ -1,6 +1,6 @@
 # What the scripts with_* share. To be sourced by bash. When the script exits, it ends all servers that it started.
 # shellcheck shell=bash
-source "$(dirname "${BASH_SOURCE[0]}")/../tests/support/scripts/dev-tools.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../scripts/dev-tools.sh"
 
 folder=$(mktemp -d)
 pids=()
