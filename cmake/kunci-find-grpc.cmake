@@ -1,17 +1,18 @@
-# kunci_shop_proto: gRPC with the code of examples/shop.proto, for the project's own example. Programs of users bring
-# their own. Debian and Ubuntu: libgrpc++-dev libprotobuf-dev protobuf-compiler protobuf-compiler-grpc.
+# kunci_shop_proto: gRPC with the code of examples/event_loops/shop.proto, for the project's own example.
+# Programs of users bring their own.
+# Debian and Ubuntu: libgrpc++-dev libprotobuf-dev protobuf-compiler protobuf-compiler-grpc.
 
 find_program(KUNCI_PROTOC protoc REQUIRED)
 find_program(KUNCI_GRPC_PLUGIN grpc_cpp_plugin REQUIRED)
 find_package(gRPC 1.51 CONFIG REQUIRED)  # pkg-config would need half a minute for its dependencies
 
 # Generated now, and not by the build, because the linters need the headers and build nothing.
-set(proto "${PROJECT_SOURCE_DIR}/examples/shop.proto")
+set(proto "${PROJECT_SOURCE_DIR}/examples/event_loops/shop.proto")
 set(generated "${CMAKE_CURRENT_BINARY_DIR}/generated")
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${proto}")
 if("${proto}" IS_NEWER_THAN "${generated}/shop.pb.h" OR "${KUNCI_PROTOC}" IS_NEWER_THAN "${generated}/shop.pb.h")
     file(MAKE_DIRECTORY "${generated}")
-    execute_process(COMMAND "${KUNCI_PROTOC}" "--proto_path=${PROJECT_SOURCE_DIR}/examples" "--cpp_out=${generated}"
+    execute_process(COMMAND "${KUNCI_PROTOC}" "--proto_path=${PROJECT_SOURCE_DIR}/examples/event_loops" "--cpp_out=${generated}"
             "--plugin=protoc-gen-grpc=${KUNCI_GRPC_PLUGIN}" "--grpc_out=${generated}" "${proto}"
         COMMAND_ERROR_IS_FATAL ANY)
 endif()

@@ -180,7 +180,7 @@ bool measure(bool quick) {
         {.name = "a leader", .bound = 280},
         {.name = "a leader without heartbeat", .client = {.heartbeat = false}, .bound = 28},
         {.name = "a leader and a standby", .instances = 2, .bound = 1160},
-        // The options of examples/37_free_plan.cpp.
+        // The options of examples/deployment/free_plan.cpp.
         {.name = "both, for a free plan",
          .instances = 2,
          .client = {.hand_off = false, .heartbeat = false},

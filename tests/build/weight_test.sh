@@ -10,7 +10,7 @@ trap 'rm -rf "$work"' EXIT
 cd "$work"
 # With relative paths, ccache hits in another clone too.
 ln -s "$include" include
-cp "$sources"/* "$sources/../../../examples/00_hello.cpp" .
+cp "$sources"/* "$sources/../../../examples/hello.cpp" .
 
 fail() {
     printf 'FAILED: %s\n' "$*"
@@ -71,7 +71,7 @@ if "$compiler" -std=c++20 -E -x c++ - >/dev/null 2>&1 <<'PROBE'; then
 #error
 #endif
 PROBE
-    compile hello 00_hello.cpp
+    compile hello hello.cpp
     # A constructor or a destructor has several symbols, but one name.
     functions=$(nm -C --defined-only hello.o | sed -n 's/^[0-9a-f]* [WTt] //p' | LC_ALL=C sort -u | wc -l)
     echo "hello: $functions functions"

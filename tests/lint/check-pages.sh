@@ -4,10 +4,10 @@
 # - The first code of the top README comes early. No line is wide, unless it is a row of a table.
 # - No page is much longer than it used to be. These limits are alarms: split a page that has two topics, and otherwise
 #   raise the limit. Never cut words that a reader needs.
-# - The guide links to each numbered example.
+# - The guide links to each example.
 # - Every page can be reached from the top README. Every link leads to a file, and to a heading if it names one.
 # - The line before a code block says how the code is tested:
-#       <!-- examples/00_hello.cpp [hello] -->   C++: it equals the lines between `// [hello]` and `// [/hello]`
+#       <!-- examples/hello.cpp [hello] -->   C++: it equals the lines between `// [hello]` and `// [/hello]`
 #       <!-- tests/build/pages/hello.sh -->      this script takes it from the page and runs it, or compiles it
 #       <!-- not in the tests: REASON -->        for commands that need tools which the tests do not install
 #   A block that only calls the project's own scripts needs no such line.
@@ -160,9 +160,9 @@ while read -r page; do
     check_size "$page"
     check_code "$page"
 done <<<"$pages"
-for example in examples/[0-9]*.cpp; do
-    [[ ! -f $example || -n ${reached[$example]:-} ]] || offend "examples/README.md:1: the guide has no link to $example"
-done
+while read -r example; do
+    [ -n "${reached[$example]:-}" ] || offend "examples/guide/README.md:1: the guide has no link to $example"
+done < <(find examples -mindepth 2 -name '*.cpp' ! -path 'examples/kunci/*' | sort)
 [ ! -f "$promises" ] || check_promises "$promises"
 
 [ "$offences" -eq 0 ] || exit 1

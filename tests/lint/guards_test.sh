@@ -17,8 +17,8 @@ ends_with() { # CODE FILE...
 
 ends_with 1 "$input"
 diff <(grep -n '// mistake$' "$input" | cut -d: -f1) <(cut -d: -f2 <<<"$said") || fail "it reports: $said"
-ends_with 0 examples/00_hello.cpp examples/18_coroutines.cpp
+ends_with 0 examples/hello.cpp examples/event_loops/coroutines.cpp
 ends_with 2 tests/lint/missing.cpp
-CLANG_QUERY=false ends_with 2 examples/00_hello.cpp
+CLANG_QUERY=false ends_with 2 examples/hello.cpp
 flags+=(-std=c++17)
-ends_with 2 examples/00_hello.cpp
+ends_with 2 examples/hello.cpp

@@ -145,13 +145,14 @@ refuses 'a longer page' "$good
 [other](examples/OTHER.md)" '301: longer than 300'
 rm "$work/examples/OTHER.md"
 
-touch "$work/examples/01_job.cpp"
+mkdir "$work/examples/basics"
+touch "$work/examples/basics/job.cpp"
 refuses 'an example that the guide does not link to' "$good
-[job](examples/01_job.cpp)" 'no link to examples/01_job.cpp'
-echo '[job](01_job.cpp)' >"$work/examples/OTHER.md"
+[job](examples/basics/job.cpp)" 'no link to examples/basics/job.cpp'
+echo '[job](basics/job.cpp)' >"$work/examples/OTHER.md"
 accepts 'an example that it links to' "$good
 [other](examples/OTHER.md)"
-rm "$work"/examples/{OTHER.md,01_job.cpp}
+rm "$work"/examples/{OTHER.md,basics/job.cpp}
 
 mkdir -p "$work/include/kunci/reference"
 printf '## %s\n' '1. Mutual exclusion' '2. Fairness' Limits >"$work/include/kunci/reference/promises.md"

@@ -16,7 +16,7 @@
 namespace kunci {
 
 /// A connection to one Redis server. Implement it to run kunci over any Redis client.
-/// examples/08_your_own_connection.cpp shows how.
+/// examples/deployment/own_connection.cpp shows how.
 ///
 /// The type must be movable, and have this member function:
 ///

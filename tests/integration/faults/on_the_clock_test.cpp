@@ -1,5 +1,5 @@
 // The guide's job on the clock, on a real server. The tests say what time it is.
-#include "../../../examples/on_the_clock.hpp"
+#include "../../../examples/services/on_the_clock.hpp"
 
 #include "support/locks_on_redis.hpp"
 #include "support/process_facts.hpp"

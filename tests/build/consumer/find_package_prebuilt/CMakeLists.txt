@@ -10,11 +10,11 @@ endif()
 consumer(kunci::prebuilt)
 
 # The library has the admin, so a program does not compile it.
-add_executable(admin ../../../../examples/32_edit_lock.cpp)
+add_executable(admin ../../../../examples/basics/edit_lock.cpp)
 target_link_libraries(admin PRIVATE kunci::prebuilt)
 
 # A shared library can contain the engine, and can be exported.
-add_library(jobs SHARED ../../../../examples/00_hello.cpp)
+add_library(jobs SHARED ../../../../examples/hello.cpp)
 target_link_libraries(jobs PUBLIC kunci::prebuilt)
 target_link_options(jobs PRIVATE LINKER:--no-undefined)
 install(TARGETS jobs EXPORT jobs)

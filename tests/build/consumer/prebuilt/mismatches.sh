@@ -15,7 +15,7 @@ version=$(pkg-config --modversion kunci-prebuilt | tr . _)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
-cp "$root"/tests/build/consumer/other.{cpp,hpp} "$root/examples/01_daily_job.cpp" .
+cp "$root"/tests/build/consumer/other.{cpp,hpp} "$root/examples/basics/daily_job.cpp" .
 
 mkdir -p newer/kunci
 printf '#define KUNCI_VERSION_%s\n' 'MAJOR 98' 'MINOR 7' 'PATCH 6' >newer/kunci/version.hpp
@@ -41,12 +41,12 @@ expect_refusal() { # FLAG LINKER INPUT...
 
 check() { # 'LINKER...' COMPILER FLAG...
     local cxx=("${@:2}") linker flag
-    compile 01_daily_job
+    compile daily_job
 
     compile other -D_GLIBCXX_ASSERTIONS -std=c++2b # these change no layout
     for linker in $1; do
         link_with "$linker" -shared
-        link_with "$linker" -Wl,--gc-sections 01_daily_job.o
+        link_with "$linker" -Wl,--gc-sections daily_job.o
         redis-cli -u "$url" flushall >/dev/null # the example's lock outlives it
         ./linked "$url"
     done
@@ -55,7 +55,7 @@ check() { # 'LINKER...' COMPILER FLAG...
         compile other "$flag"
         for linker in $1; do
             expect_refusal "$flag" "$linker" -shared
-            expect_refusal "$flag" "$linker" -Wl,--gc-sections 01_daily_job.o
+            expect_refusal "$flag" "$linker" -Wl,--gc-sections daily_job.o
         done
     done
 }

@@ -1,5 +1,6 @@
 // A whole service: it leads until SIGTERM or SIGINT comes, and then leaves no lock behind.
-// Usage: 23_service <url>. tests/support/launchers/with_sigterm starts a server, and sends the signal.
+// Usage: asio_service <url>
+// tests/support/launchers/with_sigterm starts a server, and sends the signal.
 #include <kunci/asio.hpp>
 #include <kunci/hiredis.hpp>
 

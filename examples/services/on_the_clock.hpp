@@ -1,4 +1,4 @@
-// A job that is due at a time of day, and is repeated until one run has finished. 35_periodic_job.cpp uses it.
+// A job that is due at a time of day, and is repeated until one run has finished. periodic_job.cpp uses it.
 #pragma once
 
 #include <kunci/lock_operations.hpp>

@@ -1,5 +1,6 @@
 // Metrics for Prometheus, by prometheus-cpp: a service that works under locks until SIGTERM or SIGINT comes.
-// Usage: 28_metrics <url> <host:port to listen on> <ttl in seconds>. tests/support/launchers/with_scrapes causes faults, and scrapes it.
+// Usage: prometheus <url> <host:port to listen on> <ttl in seconds>
+// tests/support/launchers/with_scrapes causes faults, and scrapes it.
 #include <kunci/hiredis.hpp>
 
 #include <prometheus/counter.h>

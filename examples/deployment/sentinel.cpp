@@ -1,5 +1,6 @@
 // A lock on the master that Redis Sentinel names. The master dies in the middle, and the lock is kept.
-// Usage: 21_sentinel <url>. tests/support/launchers/with_sentinel starts the servers, and kills the master.
+// Usage: sentinel <url>
+// tests/support/launchers/with_sentinel starts the servers, and kills the master.
 #include <kunci/hiredis.hpp>
 
 #include <chrono>

@@ -1,6 +1,6 @@
 // A service with threads: it reads its URLs from a secret file, leads until SIGTERM or SIGINT comes, and then leaves no
-// lock behind. Usage: 29_configured_service <file> [min_uptime]. tests/support/launchers/with_sigterm starts a server, and sends the
-// signal.
+// lock behind. Usage: configured_service <file> [min_uptime]
+// tests/support/launchers/with_sigterm starts a server, and sends the signal.
 #include <kunci/hiredis.hpp>
 
 #include <pthread.h>

@@ -1,5 +1,6 @@
 // One lock on five independent servers. Two of them fail in the middle, and the work goes on.
-// Usage: 11_redlock <url>... tests/support/launchers/with_five_servers starts the servers, and stops two.
+// Usage: redlock <url>...
+// tests/support/launchers/with_five_servers starts the servers, and stops two.
 #include <kunci/hiredis.hpp>
 
 #include <chrono>

@@ -1,5 +1,6 @@
 // Two locks on different masters of a Redis Cluster. The masters change in the middle, and the locks are kept.
-// Usage: 22_cluster <url>. tests/support/launchers/with_cluster starts the servers, and makes them fail over.
+// Usage: cluster <url>
+// tests/support/launchers/with_cluster starts the servers, and makes them fail over.
 #include <kunci/hiredis.hpp>
 
 #include <chrono>

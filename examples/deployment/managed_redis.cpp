@@ -1,6 +1,6 @@
 // A managed Redis, with a user, a password and TLS. Without TLS it works as well.
 //
-// usage: 13_managed_redis URL [AUTHORITY.pem]
+// usage: managed_redis URL [AUTHORITY.pem]
 #include <kunci/hiredis.hpp>
 
 #include <cstdlib>
