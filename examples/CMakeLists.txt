@@ -60,8 +60,6 @@ add_example(basics/migration)
 add_example(basics/nested_locks)
 add_example(basics/send_once)
 add_example(basics/several_keys)
-add_example(basics/stock)
-add_example(basics/two_accounts)
 add_example(basics/without_a_guard)
 
 add_example(deployment/cluster LAUNCHER with_cluster)
