@@ -34,7 +34,7 @@ endfunction()
 
 install(FILES "${PROJECT_SOURCE_DIR}/LICENSE" DESTINATION "${kunci_doc_dir}")
 # The pages keep their paths, because the headers and the pages refer to them by those.
-set(kunci_page_patterns cmake/*.md examples/*.md examples/*.svg examples/*.[ch]pp include/*.md tests/*.md)
+set(kunci_page_patterns examples/*.md examples/*.svg examples/*.[ch]pp include/*.md tests/*.md)
 list(TRANSFORM kunci_page_patterns PREPEND "${kunci_literal_root}/")
 file(GLOB_RECURSE kunci_pages CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}" ${kunci_page_patterns})
 list(FILTER kunci_pages EXCLUDE REGEX "^examples/kunci/.*pp$")  # the sources of the command are no examples

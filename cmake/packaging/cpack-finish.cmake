@@ -40,7 +40,7 @@ function(kunci_write_debian_documents folder)
     string(TIMESTAMP date "%a, %d %b %Y %H:%M:%S +0000" UTC)  # follows SOURCE_DATE_EPOCH
     file(WRITE "${changelog}"
         "kunci (${version}) unstable; urgency=medium\n\n"
-        "  * kunci ${CPACK_PACKAGE_VERSION}. To upgrade, see cmake/packaging/UPGRADING.md in the source.\n\n"
+        "  * kunci ${CPACK_PACKAGE_VERSION}. To upgrade, see examples/guide/upgrading.md in the source.\n\n"
         " -- ${maintainer}  ${date}\n")
     kunci_gzip("${changelog}")
 endfunction()

@@ -1,4 +1,5 @@
-# What cpack makes: one .tar.gz, and the Debian packages libkunci-dev, libkunci-prebuilt-dev and kunci. See README.md.
+# What cpack makes: one .tar.gz, and the Debian packages libkunci-dev, libkunci-prebuilt-dev and kunci.
+# See examples/guide/packages.md.
 
 # A packager's -DCPACK_... wins.
 function(kunci_cpack_default name value)

@@ -33,7 +33,7 @@ namespace kunci {
 /// takes at most two `ClientOptions::operation_timeout`s, and never more than 10 s. If an unanswered acquire
 /// reaches the server after that, its key lives for one TTL.
 ///
-/// The page include/kunci/reference/promises.md describes what a lock promises.
+/// The page examples/guide/reference/promises.md describes what a lock promises.
 template <Connection C>
 class DistributedLock : public LockOperations {
   public:

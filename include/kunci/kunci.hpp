@@ -8,8 +8,8 @@
 ///     kunci::RedisLock locks{"redis://127.0.0.1:6379/0"};
 ///     if (auto guard = locks.try_lock("daily-job", {.ttl = 30s})) run_job(guard->stop_token());
 ///
-/// The guide begins at examples/README.md. The reference begins at include/kunci/README.md, which defines the
-/// terms. An installed kunci has its pages under `share/doc/kunci`.
+/// The manual begins at examples/guide/README.md, which also defines the terms.
+/// An installed kunci has its pages under `share/doc/kunci`.
 ///
 /// ### Which header to include
 ///

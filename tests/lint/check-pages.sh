@@ -21,7 +21,7 @@ most_lines=200
 first_code_within=20
 most_lines_of_others=300
 most_columns=120
-promises=include/kunci/reference/promises.md
+promises=examples/guide/reference/promises.md
 
 offences=0
 offend() {

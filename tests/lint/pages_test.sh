@@ -154,10 +154,10 @@ accepts 'an example that it links to' "$good
 [other](examples/OTHER.md)"
 rm "$work"/examples/{OTHER.md,basics/job.cpp}
 
-mkdir -p "$work/include/kunci/reference"
-printf '## %s\n' '1. Mutual exclusion' '2. Fairness' Limits >"$work/include/kunci/reference/promises.md"
+mkdir -p "$work/examples/guide/reference"
+printf '## %s\n' '1. Mutual exclusion' '2. Fairness' Limits >"$work/examples/guide/reference/promises.md"
 first_promise="$good
-1. **Mutual exclusion.** [In full](include/kunci/reference/promises.md)."
+1. **Mutual exclusion.** [In full](examples/guide/reference/promises.md)."
 accepts 'the same promises' "$first_promise
 2. **Fairness.** In order."
 refuses 'a promise of another name' "$first_promise

@@ -20,7 +20,7 @@ def parse(words: list[str]) -> argparse.Namespace:
     scope.add_argument("--accepted", type=Path, metavar="FILE", help="the list of accepted costs")
     scope.add_argument("--cases", default="*", metavar="PATTERN", help="only these cases, such as '*/redlock/*/calm'")
     parser.add_argument("--upgrading", type=Path, metavar="FILE", help="the page with the sentences of accepted costs",
-                        default=Path(__file__).resolve().parents[3] / "cmake/packaging/UPGRADING.md")
+                        default=Path(__file__).resolve().parents[3] / "examples/guide/upgrading.md")
     parser.add_argument("--simulation-offset", type=int, default=0, metavar="N",
                         help="give the candidate other simulation seeds, to see what chance alone does")
     parser.add_argument("--verbose", action="store_true", help="list each case, not only the worst of each workload")

@@ -31,7 +31,7 @@ class Fixture(unittest.TestCase):
         self.baseline = Path(folder.name, "workloads_abc1234")
         self.candidate = Path(folder.name, "workloads")
         self.accepted = Path(folder.name, "accepted.ini")
-        self.upgrading = Path(folder.name, "UPGRADING.md")
+        self.upgrading = Path(folder.name, "upgrading.md")
         self.accepted.write_text("[baseline]\nversion = 1.0\ncommit = abc1234\n")
         self.upgrading.write_text("# Upgrading\n\n## From 1.0\n\n**A reader sends** 50 %\nmore requests. Plan for it.\n"
                                   "\n## From 0.9\n\nA writer waits longer.\n")
@@ -167,7 +167,7 @@ class Acceptances(Fixture):
 
     def test_a_sentence_that_users_cannot_read_fails(self) -> None:
         self.accept(sentence="A reader sends 5 % more requests.")
-        self.expect(2, "is not in .*UPGRADING.md")
+        self.expect(2, "is not in .*upgrading.md")
 
     def test_a_list_for_another_release_fails(self) -> None:
         self.accepted.write_text("[baseline]\nversion = 1.0\ncommit = 0000000\n")

@@ -7,7 +7,7 @@ ln -s "$1" kunci
 printf '#!/bin/sh\necho ran >>runs\n' >report
 chmod +x report
 
-for page in README.md examples/kunci/README.md; do
+for page in README.md examples/guide/command.md; do
     rm -f runs
     block "$page" crontab | sed -E "s,/usr/local/bin/,./,g; s,=redis://.*,=$2," >crontab.txt
     {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Follows cmake/README.md in a project that makes warnings errors in both of CMake's ways. Each source of the engine only warns.
+# Follows examples/guide/building.md in a project that makes warnings errors in both of CMake's ways. Each source of the engine only warns.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/page.sh"
 
@@ -9,5 +9,5 @@ printf '%s\n' 'cmake_minimum_required(VERSION 3.20)' 'project(strict CXX)' 'add_
 cmake -B build -G Ninja -DCMAKE_CXX_FLAGS=-Werror -DCMAKE_COMPILE_WARNING_AS_ERROR=ON
 if cmake --build build --target kunci_compiled; then fail 'the warning stops nothing'; fi
 
-block cmake/README.md cmake >>CMakeLists.txt
+block examples/guide/building.md cmake >>CMakeLists.txt
 cmake --build build --target kunci_compiled

@@ -10,11 +10,11 @@ compile=("$2" -std=c++20 -DKUNCI_COMPILED "-I$root/include" -idirafter "$3")
 names() { python3 "$root/tests/build/pages/public_names.py" "$1" xml; }
 synopses() { python3 "$root/tests/build/pages/synopsis.py" "$1" "${compile[@]}"; }
 
-names "$root/include/kunci/reference"
-synopses "$root/include/kunci/reference"
+names "$root/examples/guide/reference"
+synopses "$root/examples/guide/reference"
 
 # Both checks must notice what is wrong.
-cp -R "$root/include/kunci/reference" wrong
+cp -R "$root/examples/guide/reference" wrong
 sed -i '/ remaining()/d; s/max_hold//g; s/too_young//; s/ hiredis_connections(/ connections(/' wrong/*.md
 sed -i 's/TimePoint valid_until() const;  *.. the end.*/void valid_until() const;/; s/std::string_view key) const;/int key) const;/' wrong/guards.md
 ! names wrong >report || fail 'public_names.py misses nothing'

@@ -1,5 +1,5 @@
-// On musl's small stacks, each callback can use what README.md allows it, and still call kunci. An overflow
-// ends this program by SIGSEGV.
+// On musl's small stacks, each callback can use what examples/guide/systems.md allows it, and still call
+// kunci. An overflow ends this program by SIGSEGV.
 #include <kunci/hiredis.hpp>
 
 #include "stack.hpp"

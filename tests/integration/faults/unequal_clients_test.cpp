@@ -186,7 +186,8 @@ TEST_F(UnequalClients, one_that_waits_again_has_its_old_place) {
     EXPECT_FALSE(later[0].has_got_it()) << repeat_if_stalled(50ms);
 }
 
-// The std::lock of libstdc++ 11 only tries all mutexes but the first, so it may starve: see reference/guards.md.
+// The std::lock of libstdc++ 11 only tries all mutexes but the first, so it may starve.
+// See examples/guide/reference/mutexes.md.
 #if !defined(_GLIBCXX_RELEASE) || _GLIBCXX_RELEASE >= 12
 TEST_F(UnequalClients, each_that_locks_two_mutexes_gets_both) {
     start_workers("a");

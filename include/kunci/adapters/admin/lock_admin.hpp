@@ -73,7 +73,8 @@ class LockAdmin {
     /// Returns one page of the locks that are taken. The servers keep nothing between two pages.
     ///
     /// It searches all keys with SCAN, so it does not block the server. A lock that is held from the first page to the
-    /// last is listed, and any lock may be listed again. reference/admin.md has the limits of that.
+    /// last is listed, and any lock may be listed again.
+    /// examples/guide/reference/admin.md has the limits of that.
     ///
     /// Throws an `Error` if a server fails and locks could be missing. The call may then be repeated with the same
     /// cursor. Throws `std::invalid_argument` for an invalid option.

@@ -1,6 +1,6 @@
 #pragma once
 
-// The keys that kunci keeps beside locks, and its marks. reference/keys.md describes them.
+// The keys that kunci keeps beside locks, and its marks. examples/guide/reference/keys.md describes them.
 
 #include <kunci/detail/companion_key.hpp>
 

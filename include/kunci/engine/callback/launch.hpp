@@ -38,7 +38,7 @@ void launch(Request<Operation> request, const std::stop_token& cancel, Callback 
         fits,
         "kunci: a callback takes a CallbackError and the result, such as a CallbackLockGuard for lock(), "
         "an optional guard for try_lock(), an optional LockToken for acquire(), or a bool for release(); "
-        "see reference/callbacks.md");
+        "see examples/guide/reference/callbacks.md");
     static_assert(std::is_constructible_v<Value, std::nullopt_t> || !TakesOptional<Callback>,
                   "kunci: this result is no optional, so a callback that takes one would find it set after a "
                   "failure; take the guard itself, or use try_lock()");

@@ -32,7 +32,7 @@ check_pages() { # PREFIX
             [[ $target == https://* || -e ${page%/*}/${target%%#*} ]] || fail "$page links to $target, which is not installed"
         done < <(links "$page")
     done < <(find "$docs" -name '*.md')
-    grep -qF '](guide/locks.md)' "$docs/examples/README.md" || fail "$1 has lost a link that leads somewhere"
+    grep -qF '](locks.md)' "$docs/examples/guide/README.md" || fail "$1 has lost a link that leads somewhere"
 }
 
 check_deb() { # PACKAGE ARCHITECTURE
