@@ -1,7 +1,8 @@
 """Usage: public_names.py FOLDER XML
 
-Fails for each public name that the pages in FOLDER lack. XML is Doxygen's folder for the public headers. A name
-counts if it is written as code. A member counts only on a page that also names its class.
+Fails for each public name that the pages below FOLDER lack. XML is Doxygen's folder for the public headers. A name
+counts if it is written as code. A member counts only on a page that also names its class. Some names are left to
+their headers, since a page could only list them.
 """
 
 import re
@@ -9,6 +10,9 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 from xml.etree import ElementTree
+
+# The parts of the test kit and of the simulation, and what only the author of a clock needs.
+LEFT_TO_HEADERS = re.compile(r"kunci::(testing::|Wakeup|(Clock|SteadyClock|SystemClock)::)")
 
 
 def words_in_code(page: Path) -> set[str]:
@@ -31,9 +35,10 @@ def public_names(compound: ElementTree.Element) -> Iterator[tuple[str, set[str]]
 
 
 def main() -> int:
-    pages = [words_in_code(page) for page in Path(sys.argv[1]).glob("*.md")]
+    pages = [words_in_code(page) for page in Path(sys.argv[1]).rglob("*.md") if page.name != "upgrading.md"]
     compounds = [each for file in sorted(Path(sys.argv[2]).glob("*.xml")) for each in ElementTree.parse(file).getroot()]
-    names = dict(name for each in compounds if each.tag == "compounddef" for name in public_names(each))
+    every = (name for each in compounds if each.tag == "compounddef" for name in public_names(each))
+    names = {name: words for name, words in every if not LEFT_TO_HEADERS.match(name)}
     missing = [name for name, words in names.items() if not any(words <= page for page in pages)]
     for name in missing:
         print(f"no page has {name}")

@@ -10,16 +10,16 @@ compile=("$2" -std=c++20 -DKUNCI_COMPILED "-I$root/include" -idirafter "$3")
 names() { python3 "$root/tests/build/pages/public_names.py" "$1" xml; }
 synopses() { python3 "$root/tests/build/pages/synopsis.py" "$1" "${compile[@]}"; }
 
-names "$root/examples/guide/reference"
-synopses "$root/examples/guide/reference"
+names "$root/examples/guide"
+synopses "$root/examples/guide"
 
 # Both checks must notice what is wrong.
-cp -R "$root/examples/guide/reference" wrong
-sed -i '/ remaining()/d; s/max_hold//g; s/too_young//; s/ hiredis_connections(/ connections(/' wrong/*.md
-sed -i 's/TimePoint valid_until() const;  *.. the end.*/void valid_until() const;/; s/std::string_view key) const;/int key) const;/' wrong/guards.md
+cp -R "$root/examples/guide" wrong
+sed -i '/ remaining()/d; s/max_hold//g; s/too_young//; s/ hiredis_connections(/ connections(/' wrong/*.md wrong/reference/*.md
+sed -i 's/TimePoint valid_until() const;  *.. the end.*/void valid_until() const;/; s/std::string_view key) const;/int key) const;/' wrong/reference/guards.md
 ! names wrong >report || fail 'public_names.py misses nothing'
 ! synopses wrong 2>>report || fail 'synopsis.py finds nothing wrong'
-line_of() { grep -nF "$1" wrong/guards.md | cut -d : -f 1; }
+line_of() { grep -nF "$1" wrong/reference/guards.md | cut -d : -f 1; }
 for expected in LockGuard::remaining LockOptions::max_hold too_young kunci::hiredis_connections \
     "guards.md:$(line_of 'void valid_until()'):" "guards.md:$(line_of 'int key'):"; do
     grep -qF "$expected" report || fail "the checks do not report $expected"

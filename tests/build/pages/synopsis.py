@@ -1,6 +1,6 @@
 """Usage: synopsis.py FOLDER COMPILER [FLAG]...
 
-Checks each synopsis on the pages in FOLDER against the headers. Each declaration becomes a use of the real thing, whose
+Checks each synopsis on the pages below FOLDER against the headers. Each declaration becomes a use of the real thing, whose
 type must be the declared one. A call is also made without its default arguments. Errors name the page and its line.
 """
 
@@ -104,7 +104,7 @@ def uses(page: Path) -> Iterator[str]:
 
 
 def main() -> int:
-    pages = [page for page in sorted(Path(sys.argv[1]).glob("*.md")) if MARKER in page.read_text()]
+    pages = [page for page in sorted(Path(sys.argv[1]).rglob("*.md")) if MARKER in page.read_text()]
     if not pages:
         sys.exit(f"there is no synopsis in {sys.argv[1]}")
     source = [PRELUDE]
