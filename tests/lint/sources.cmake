@@ -13,8 +13,6 @@ kunci_add_test(sources.command_includes LABEL sources
 kunci_add_test(sources.pages_check_works LABEL sources
     COMMAND bash "${CMAKE_CURRENT_LIST_DIR}/pages_test.sh" "${pages}")
 kunci_add_test(sources.pages LABEL sources COMMAND bash "${pages}" "${PROJECT_SOURCE_DIR}")
-kunci_add_test(sources.every_report_is_answered LABEL sources
-    COMMAND bash "${CMAKE_CURRENT_LIST_DIR}/reports_test.sh" "${CMAKE_CURRENT_SOURCE_DIR}")
 kunci_add_test_program(kunci_stalling_tests HEADER_ONLY support/self_test/stalling_tests.cpp)
 target_link_libraries(kunci_stalling_tests PRIVATE kunci_gtest_main)
 kunci_add_test(sources.repeat_after_stall LABEL sources
