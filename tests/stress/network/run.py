@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Runs scenarios on a network that drops packets in silence. README.md has the rest."""
+"""Runs scenarios on a network that drops packets in silence. tests/stress/README.md has the rest."""
 
 import argparse
 import fnmatch
