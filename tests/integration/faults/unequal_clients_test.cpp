@@ -187,7 +187,7 @@ TEST_F(UnequalClients, one_that_waits_again_has_its_old_place) {
 }
 
 // The std::lock of libstdc++ 11 only tries all mutexes but the first, so it may starve.
-// See examples/guide/reference/mutexes.md.
+// See examples/guide/building.md.
 #if !defined(_GLIBCXX_RELEASE) || _GLIBCXX_RELEASE >= 12
 TEST_F(UnequalClients, each_that_locks_two_mutexes_gets_both) {
     start_workers("a");
