@@ -7,7 +7,7 @@
 # - The guide links to each example.
 # - Every page can be reached from the top README. Every link leads to a file, and to a heading if it names one.
 # - The line before a code block says how the code is tested:
-#       <!-- examples/hello.cpp [hello] -->   C++: it equals the lines between `// [hello]` and `// [/hello]`
+#       <!-- examples/hello.cpp [hello] -->      C++: it equals the lines between `// [hello]` and `// [/hello]`
 #       <!-- tests/build/pages/hello.sh -->      this script takes it from the page and runs it, or compiles it
 #       <!-- not in the tests: REASON -->        for commands that need tools which the tests do not install
 #   A block that only calls the project's own scripts needs no such line.

@@ -87,9 +87,10 @@ add_merged(examples/command FILES ${command_files} FLAGS -DKUNCI_VERSION_STRING=
 # False findings that lie in other libraries' headers, where no NOLINT can stand. The analyzer loses track of a
 # std::function that CLI11 copies, and does not see Asio fill in a coroutine's promise.
 set(checks_of_examples/kunci/main.cpp --checks=-clang-analyzer-cplusplus.NewDeleteLeaks)
-set(checks_of_examples/asio_service.cpp --checks=-clang-analyzer-core.CallAndMessage)
+set(checks_of_examples/event_loops/asio_service.cpp --checks=-clang-analyzer-core.CallAndMessage)
 foreach(program IN LISTS programs)
-    if(program MATCHES "/(checkout|redlock|coroutines)\\.cpp$")  # header-only, since the analyzer follows calls only into code that it sees
+    if(program MATCHES "/(checkout|redlock|coroutines)\\.cpp$")
+        # Header-only, since the analyzer follows calls only into code that it sees.
         add_tidy(lint ${program} "${PROJECT_SOURCE_DIR}/${program}" --extra-arg=-UKUNCI_COMPILED)
     else()
         add_tidy(analyzer ${program} "${PROJECT_SOURCE_DIR}/${program}" ${checks_of_${program}})
