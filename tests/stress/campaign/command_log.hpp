@@ -1,15 +1,21 @@
 #pragma once
 
-#include <kunci/engine/scripts/fencing_scripts.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
-#ifndef KUNCI_TEST_27C95EF
+// The workers are also built against the releases. Up to 0.6.0, those have their scripts outside engine/.
+#if __has_include(<kunci/engine/scripts/script.hpp>)
+#include <kunci/engine/scripts/fencing_scripts.hpp>
 #include <kunci/engine/scripts/queue_scripts.hpp>
-#endif
-
-#ifndef KUNCI_TEST_BEFORE_KINDS
 #include <kunci/engine/scripts/shared_scripts.hpp>
+#else
+#include <kunci/scripts/fencing_scripts.hpp>
+#ifndef KUNCI_TEST_27C95EF
+#include <kunci/scripts/queue_scripts.hpp>
+#endif
+#ifndef KUNCI_TEST_BEFORE_KINDS
+#include <kunci/scripts/shared_scripts.hpp>
+#endif
 #endif
 
 #include "log.hpp"
