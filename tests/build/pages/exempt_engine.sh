@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Follows examples/guide/building.md in a project that makes warnings errors in both of CMake's ways. Each source of the engine only warns.
+# Follows examples/guide/building.md in a project that makes warnings errors in both of CMake's ways.
+# Each source of the engine only warns.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/page.sh"
 

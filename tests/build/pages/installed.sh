@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# installed.sh URL: follows examples/guide/building.md. Installs kunci, then builds the README's program with CMake and by hand.
+# installed.sh URL: follows examples/guide/building.md.
+# Installs kunci, then builds the README's program with CMake and by hand.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/page.sh"
 

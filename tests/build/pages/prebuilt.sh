@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# prebuilt.sh URL: follows examples/guide/building.md. Installs kunci with its built engine, then builds the README's program with
-# CMake and by hand.
+# prebuilt.sh URL: follows examples/guide/building.md. Installs kunci with its built engine, then builds the
+# README's program with CMake and by hand.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/page.sh"
 

@@ -11,8 +11,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from xml.etree import ElementTree
 
-# The parts of the test kit and of the simulation, and what only the author of a clock needs.
-LEFT_TO_HEADERS = re.compile(r"kunci::(testing::|Wakeup|(Clock|SteadyClock|SystemClock)::)")
+# The simulation, the test kit apart from the classes that a test makes, and what only the author of a clock needs.
+LEFT_TO_HEADERS = re.compile(r"kunci::(testing::(?!ManualClock|InMemoryServer|FaultScope|FaultPlan::(?!clock|take|keep))"
+                             r"|Wakeup|(Clock|SteadyClock|SystemClock)::)")
 
 
 def words_in_code(page: Path) -> set[str]:

@@ -1,7 +1,8 @@
 """Usage: synopsis.py FOLDER COMPILER [FLAG]...
 
-Checks each synopsis on the pages below FOLDER against the headers. Each declaration becomes a use of the real thing, whose
-type must be the declared one. A call is also made without its default arguments. Errors name the page and its line.
+Checks each synopsis on the pages below FOLDER against the headers. Each declaration becomes a use of the real thing,
+whose type must be the declared one. A call is also made without its default arguments. Errors name the page and its
+line.
 """
 
 import re

@@ -1,4 +1,4 @@
-// A client logs in at the sentinels with what `sentinel_credentials` returns. tests/support/launchers/with_sentinel runs this.
+// A client logs in at the sentinels with what `sentinel_credentials` returns. The launcher with_sentinel runs this.
 #include "9e9e210_common.hpp"
 
 #include <atomic>

@@ -1,4 +1,4 @@
-// A cluster URL serves locks on all masters, and `CLUSTER FAILOVER` keeps them. tests/support/launchers/with_cluster runs this.
+// A cluster URL serves locks on all masters, and `CLUSTER FAILOVER` keeps them. The launcher with_cluster runs this.
 #include "c5b4313_common.hpp"
 
 #include <cassert>

@@ -1,4 +1,4 @@
-// A Sentinel URL leads to the master, before and after a failover. tests/support/launchers/with_sentinel runs this.
+// A Sentinel URL leads to the master, before and after a failover. The launcher with_sentinel runs this.
 #include "c5b4313_common.hpp"
 
 #include <cassert>

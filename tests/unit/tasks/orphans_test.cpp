@@ -1,5 +1,5 @@
-// A command of a tenure that ended may still be under way, and make the key again when it comes: an orphan, which nobody
-// holds and which would block everybody for one TTL. However the tenure has ended, its client removes it.
+// A command of a tenure that ended may still be under way, and make the key again when it comes: an orphan, which
+// nobody holds and which would block everybody for one TTL. However the tenure has ended, its client removes it.
 #include <kunci/kunci.hpp>
 #include <kunci/testing.hpp>
 

@@ -43,7 +43,12 @@ struct BrokenRule {
 namespace detail {
 
 /// The invariants of a simulation, which must hold under all faults. They are checked after every event. The
-/// checks use what no client or server knows: the true time, and the state of all machines at once.
+/// checks use what no client or server knows: the true time, and the state of all machines at once. Among them:
+/// - "containment": for as long as a holder believes in its lock, a quorum of servers keeps its token.
+/// - "loss_in_time": a guard is told when its lease ends.
+/// - "fencing": fencing tokens rise, and a resource refuses only older ones.
+///
+/// The workload adds "liveness": once the faults stop, everybody gets the lock. `Ghosts` adds "ghost".
 ///
 /// A failover excuses only what it has really lost, and adds three rules:
 /// - "failover_notice": a guard that refreshes is told in time that the new master lacks its lock.

@@ -59,7 +59,7 @@ class OwedReleases {
 
     [[nodiscard]] bool has_new() const { return !new_.empty(); }
 
-    /// Call after each outcome of `lease`. Follow-up releases may go on for a long time, and no acquire must pay for them.
+    /// Call after each outcome of `lease`. Follow-ups may go on for long, and no acquire must pay for them.
     void note_outcome(const Lease& lease) {
         const auto found = unanswered_.find(view_of(lease));
         if (found == unanswered_.end()) return;

@@ -119,7 +119,7 @@ class ReleaseQueue {
     /// Returns the leases that have left the queue since the last call.
     [[nodiscard]] Leases take_finished() noexcept { return std::exchange(finished_, {}); }
 
-    /// Whether the work is worth keeping a process alive. Follow-up releases are not, nor are keys that lock nobody out.
+    /// Whether the work is worth keeping a process alive. Follow-ups are not, nor are keys that lock nobody out.
     [[nodiscard]] bool is_urgent() const { return is_stopping() || leases_.any_blocks_others(); }
 
     /// Drops all leases, so that their keys expire.

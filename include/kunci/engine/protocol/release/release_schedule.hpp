@@ -18,7 +18,7 @@ namespace kunci::protocol {
     return !lease.only_follow_ups() && lease.may_lock_others_out();
 }
 
-/// The leases of a `ReleaseQueue`, in the order in which they are due. Follow-ups have an order of their own, because they
+/// The leases of a `ReleaseQueue`, in the order of their due times. Follow-ups have an order of their own, because they
 /// are paced. It never allocates, and a lease keeps its address. Not thread-safe.
 class ReleaseSchedule {
   public:
