@@ -36,74 +36,77 @@ struct Fixture {
 };
 // [/fixture]
 
+int checks = 0;
 int failures = 0;
 
-void expect(const std::string& what, const std::string& actual, const std::string& expected) {
-    std::printf("%s: %s\n", what.c_str(), actual.c_str());
-    if (actual != expected) ++failures;
+/// Stands for the check of your test framework.
+void expect(bool holds) {
+    ++checks;
+    if (holds) return;
+    std::printf("check %d has failed\n", checks);
+    ++failures;
 }
 
 struct Tests : Fixture {
     void the_report_runs_only_with_its_lock() {
         // [testing]
-        expect("alone", nightly_report(ours), "reported");
+        expect(nightly_report(ours) == "reported");
 
         static_cast<void>(theirs.acquire("nightly-report", {.ttl = 30s}));  // a lock without a guard
-        expect("while another runs it", nightly_report(ours), "skipped");
+        expect(nightly_report(ours) == "skipped");
         clock.advance(31s);  // the other holder has died; no test sleeps
-        expect("after the other's lock has expired", nightly_report(ours), "reported");
+        expect(nightly_report(ours) == "reported");
 
         faults.cut_link();  // an outage, until mend_link()
-        expect("while Redis is down", nightly_report(ours), "no lock service");
+        expect(nightly_report(ours) == "no lock service");
         faults.mend_link();
         faults.drop_reply({.command = "SET"});  // the next SET is executed, and its reply is lost
-        expect("without a reply", nightly_report(ours), "no lock service");
+        expect(nightly_report(ours) == "no lock service");
         // [/testing]
     }
 
-    bool a_wait_times_out() {
+    void a_wait_times_out() {
         // [waiting]
         const auto holder = theirs.acquire("cart", {.ttl = 30s});
         auto waiter =
             std::async(std::launch::async, [&] { return ours.try_lock("cart", {.wait_timeout = 2s}); });
-        const bool is_waiting = clock.await_waiters("cart");
-        const bool still_waits = clock.advance_in_steps(1900ms) && clock.await_waiters("cart");
+        expect(clock.await_waiters("cart"));
+        expect(clock.advance_in_steps(1900ms) && clock.await_waiters("cart"));  // it still waits
         clock.advance(100ms);
-        return is_waiting && still_waits && !waiter.get().has_value();  // the wait has ended without the lock
+        expect(!waiter.get().has_value());  // the wait has ended without the lock
         // [/waiting]
     }
 
-    bool a_wait_succeeds() {
+    void a_wait_succeeds() {
         const auto holder = theirs.acquire("cart", {.ttl = 30s});
         auto waiter =
             std::async(std::launch::async, [&] { return ours.try_lock("cart", {.wait_timeout = 2s}); });
         // [served]
-        const bool is_waiting = clock.await_waiters("cart");
-        const bool is_free = theirs.release(holder);
-        const bool has_polled = clock.advance_in_steps(2s);
-        return is_waiting && is_free && has_polled && waiter.get().has_value();
+        expect(clock.await_waiters("cart"));
+        expect(theirs.release(holder));
+        expect(clock.advance_in_steps(2s));
+        expect(waiter.get().has_value());
         // [/served]
     }
 
-    bool a_wait_ends_in_an_outage() {
+    void a_wait_ends_in_an_outage() {
         // [outage]
         faults.cut_link();
         std::error_code error;
         auto waiter =
             std::async(std::launch::async, [&] { return ours.lock("cart", {.wait_timeout = 2s}, error); });
-        const bool has_waited = clock.await_waiters("cart") && clock.advance_in_steps(2s);
-        return has_waited && !waiter.get().has_value() && error == kunci::Errc::unreachable;
+        expect(clock.await_waiters("cart") && clock.advance_in_steps(2s));
+        expect(!waiter.get().has_value() && error == kunci::Errc::unreachable);
         // [/outage]
     }
 
-    bool only_an_outage_loses_the_lock() {
+    void only_an_outage_loses_the_lock() {
         // [keeping]
         const auto guard = ours.lock("job", {.ttl = 3s});
-        const bool kept = clock.advance_in_steps(1min) && guard.held();
+        expect(clock.advance_in_steps(1min) && guard.held());
         faults.cut_link();
-        const bool lost = clock.advance_in_steps(3s) && !guard.held();
+        expect(clock.advance_in_steps(3s) && !guard.held());
         // [/keeping]
-        return kept && lost;
     }
 };
 
@@ -111,7 +114,10 @@ struct Tests : Fixture {
 
 int main() {
     Tests{}.the_report_runs_only_with_its_lock();
-    const bool time_passes = Tests{}.a_wait_times_out() && Tests{}.a_wait_succeeds() &&
-                             Tests{}.a_wait_ends_in_an_outage() && Tests{}.only_an_outage_loses_the_lock();
-    return failures == 0 && time_passes ? 0 : 1;
+    Tests{}.a_wait_times_out();
+    Tests{}.a_wait_succeeds();
+    Tests{}.a_wait_ends_in_an_outage();
+    Tests{}.only_an_outage_loses_the_lock();
+    std::printf("%d checks, %d failed\n", checks, failures);
+    return failures == 0 ? 0 : 1;
 }
