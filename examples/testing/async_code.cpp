@@ -41,11 +41,15 @@ void start_report(kunci::CallbackLockClient& locks, std::function<void(std::stri
 }
 // [/start]
 
+int checks = 0;
 int failures = 0;
 
-void expect(const std::string& what, const std::string& actual, const std::string& expected) {
-    std::printf("%s: %s\n", what.c_str(), actual.c_str());
-    if (actual != expected) ++failures;
+/// Stands for the check of your test framework.
+void expect(bool holds) {
+    ++checks;
+    if (holds) return;
+    std::printf("check %d has failed\n", checks);
+    ++failures;
 }
 
 void test_on_asio() {
@@ -62,11 +66,11 @@ void test_on_asio() {
         return result.get();
     };
 
-    expect("alone", run_report(), "reported");
+    expect(run_report() == "reported");
     server.command({"SET", "lock:nightly-report", "another machine"});
-    expect("while another machine runs it", run_report(), "skipped");
+    expect(run_report() == "skipped");
     faults.cut_link();
-    expect("while Redis is down", run_report(), "no lock service");
+    expect(run_report() == "no lock service");
     // [/asio]
 }
 
@@ -82,10 +86,10 @@ void test_with_callbacks() {
         return outcome.get();
     };
 
-    expect("alone", run_report(), "reported");
-    expect("once more", run_report(), "reported");
+    expect(run_report() == "reported");
+    expect(run_report() == "reported");
     faults.cut_link();
-    expect("while Redis is down", run_report(), "no lock service");
+    expect(run_report() == "no lock service");
     // [/callbacks]
 }
 
@@ -94,5 +98,6 @@ void test_with_callbacks() {
 int main() {
     test_on_asio();
     test_with_callbacks();
+    std::printf("%d checks, %d failed\n", checks, failures);
     return failures == 0 ? 0 : 1;
 }
