@@ -278,8 +278,12 @@ TEST(Supervision, ends_also_what_the_command_has_left_if_the_watchdog_is_killed)
     Program program{server, script("sleep 60 & echo \"watchdog $PPID\"")};
     const pid_t group = group_of(program);
     const pid_t watchdog = std::stoi(program.line("watchdog "));
-    ASSERT_TRUE(poll_until(
-        [&] { return kunci::test::content_of("/proc/" + std::to_string(group) + "/stat").empty(); }, 10s));
+    const auto stat_of = [](pid_t process) {
+        return kunci::test::content_of("/proc/" + std::to_string(process) + "/stat");
+    };
+    ASSERT_TRUE(poll_until([&] { return stat_of(group).empty(); }, 10s));
+    // The watchdog reaps the command first, and reports its exit code before it sleeps again.
+    ASSERT_TRUE(poll_until([&] { return stat_of(watchdog).find(") S ") != std::string::npos; }, 10s));
     ::kill(watchdog, SIGKILL);
     EXPECT_EQ(program.exit_code(), 0);
     EXPECT_TRUE(poll_until([&] { return has_ended(group); }, 10s));
