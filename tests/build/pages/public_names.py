@@ -12,8 +12,11 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 # The simulation, the test kit apart from the classes that a test makes, and what only the author of a clock needs.
-LEFT_TO_HEADERS = re.compile(r"kunci::(testing::(?!ManualClock|InMemoryServer|FaultScope|FaultPlan::(?!clock|take|keep))"
-                             r"|Wakeup|(Clock|SteadyClock|SystemClock)::)")
+LEFT_TO_HEADERS = re.compile(r"""kunci::(
+    testing::(?!ManualClock|InMemoryServer|FaultScope|FaultPlan::(?!clock|take|keep))
+    | Wakeup
+    | (Clock|SteadyClock|SystemClock)::
+)""", re.VERBOSE)
 
 
 def words_in_code(page: Path) -> set[str]:
