@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <cstdlib>
 #include <map>
 #include <tuple>
 #include <utility>
@@ -89,6 +90,8 @@ class ReleaseSchedule {
 
     Entry& insert(Leases::node_type node, const Position& position) noexcept {
         KUNCI_ASSERT(!leases_.contains(position));
+        // A precondition, but checked in each build: otherwise g++ 11 and 12 warn that `key()` may be null.
+        if (node.empty()) std::abort();
         if (position.blocks_others) ++blocking_;
         node.key() = position;
         return *leases_.insert(leases_.end(), std::move(node));
