@@ -41,7 +41,7 @@ list(FILTER kunci_pages EXCLUDE REGEX "^examples/kunci/.*pp$")  # the sources of
 kunci_install_tree(. "${kunci_doc_dir}" OPTIONAL FILES README.md ${kunci_pages})
 install(SCRIPT "${CMAKE_CURRENT_LIST_DIR}/remove-dead-links.cmake"
     CODE "kunci_remove_dead_links([==[${kunci_doc_dir}]==] README.md ${kunci_pages})")
-install(FILES "${CMAKE_CURRENT_LIST_DIR}/check-guards.sh" DESTINATION "${kunci_package_dir}")
+install(PROGRAMS "${CMAKE_CURRENT_LIST_DIR}/check-guards.sh" DESTINATION "${kunci_package_dir}")
 
 # Not by file sets: CMake before 3.23 neither makes them, nor takes an include path from them. Where a target has one, an
 # export must name it all the same.

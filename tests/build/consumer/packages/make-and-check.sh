@@ -15,10 +15,10 @@ fail() {
 }
 expect() { [ "$2" = "$3" ] || fail "$1 is '$2', not '$3'"; } # WHAT ACTUAL EXPECTED
 
-# Reads the listing of tar. Only folders and the command may be executable, and all may be read by all.
+# Reads the listing of tar. Only folders, the command and the script are executable, and all may be read by all.
 check_modes() {
     expect "what has wrong permissions" "$(awk '
-        { mode = /^d/ ? "drwxr-xr-x" : /\/bin\/kunci$/ ? "-rwxr-xr-x" : "-rw-r--r--" }
+        { mode = /^d/ ? "drwxr-xr-x" : /\/(bin\/kunci|check-guards\.sh)$/ ? "-rwxr-xr-x" : "-rw-r--r--" }
         $1 != mode')" ''
 }
 
