@@ -46,6 +46,8 @@ function(add_merged path)
         set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${file}")
         file(STRINGS "${file}" includes REGEX "^#include")
         list(APPEND lines ${includes})
+        cmake_path(GET file PARENT_PATH folder)
+        list(APPEND arg_FLAGS "-I${folder}")  # for the headers beside the program
         string(MAKE_C_IDENTIFIER "${program}" name)
         list(APPEND bodies "namespace ${name} {" "#include \"${file}\"" "}")
     endforeach()
@@ -81,7 +83,7 @@ list(FILTER os_headers INCLUDE REGEX /detail/os/)
 add_merged(library FILES ${headers} ${engine_files})
 add_merged(portable_calls FILES ${os_headers} FLAGS -DKUNCI_OS_PORTABLE)
 add_merged(examples/boost FILES ${boost_headers} PROGRAMS ${boost_examples})
-add_merged(examples/examples PROGRAMS ${examples} FLAGS "-I${PROJECT_SOURCE_DIR}/examples/services")
+add_merged(examples/examples PROGRAMS ${examples})
 add_merged(examples/command FILES ${command_files} FLAGS -DKUNCI_VERSION_STRING="0")
 
 # False findings that lie in other libraries' headers, where no NOLINT can stand. The analyzer loses track of a
