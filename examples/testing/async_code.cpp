@@ -3,11 +3,12 @@
 #include <kunci/callback.hpp>
 #include <kunci/testing.hpp>
 
+#include "expect.hpp"
+
 #include <asio/co_spawn.hpp>
 #include <asio/io_context.hpp>
 #include <asio/use_future.hpp>
 
-#include <cstdio>
 #include <functional>
 #include <future>
 #include <memory>
@@ -17,6 +18,8 @@
 #include <utility>
 
 namespace {
+
+using example_test::expect;
 
 /// The code under test, on Asio.
 asio::awaitable<std::string> nightly_report(kunci::AsyncLockOperations& locks) {
@@ -40,17 +43,6 @@ void start_report(kunci::CallbackLockClient& locks, std::function<void(std::stri
         });
 }
 // [/start]
-
-int checks = 0;
-int failures = 0;
-
-/// Stands for the check of your test framework.
-void expect(bool holds) {
-    ++checks;
-    if (holds) return;
-    std::printf("check %d has failed\n", checks);
-    ++failures;
-}
 
 void test_on_asio() {
     // [asio]
@@ -98,6 +90,5 @@ void test_with_callbacks() {
 int main() {
     test_on_asio();
     test_with_callbacks();
-    std::printf("%d checks, %d failed\n", checks, failures);
-    return failures == 0 ? 0 : 1;
+    return example_test::report();
 }

@@ -2,8 +2,9 @@
 #include <kunci/kunci.hpp>
 #include <kunci/testing.hpp>
 
+#include "expect.hpp"
+
 #include <chrono>
-#include <cstdio>
 #include <future>
 #include <string>
 #include <system_error>
@@ -11,6 +12,8 @@
 using namespace std::chrono_literals;
 
 namespace {
+
+using example_test::expect;
 
 // [code]
 /// The code under test. It takes any locks, so it cannot tell that these ones are not real.
@@ -35,17 +38,6 @@ struct Fixture {
     kunci::DistributedLock<Connection> theirs{server.connect(), clock};
 };
 // [/fixture]
-
-int checks = 0;
-int failures = 0;
-
-/// Stands for the check of your test framework.
-void expect(bool holds) {
-    ++checks;
-    if (holds) return;
-    std::printf("check %d has failed\n", checks);
-    ++failures;
-}
 
 struct Tests : Fixture {
     void the_report_runs_only_with_its_lock() {
@@ -118,6 +110,5 @@ int main() {
     Tests{}.a_wait_succeeds();
     Tests{}.a_wait_ends_in_an_outage();
     Tests{}.only_an_outage_loses_the_lock();
-    std::printf("%d checks, %d failed\n", checks, failures);
-    return failures == 0 ? 0 : 1;
+    return example_test::report();
 }
