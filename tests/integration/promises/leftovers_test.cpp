@@ -1,4 +1,6 @@
 // Promise 4: an acquire that fails or is cancelled leaves nothing behind.
+#include <kunci/engine/protocol/release/release_queue.hpp>
+
 #include "fixture.hpp"
 #include "support/process_facts.hpp"
 
@@ -184,6 +186,61 @@ TEST_P(Leftovers, none_of_a_guard_whose_work_was_cancelled) {
         work.request_stop();
     }
     EXPECT_TRUE(is_given_back());
+}
+
+/// A quorum goes on at full speed while the third server is silent, so the releases for that server pile up.
+class Backlog : public OnEachForm {
+  protected:
+    static constexpr std::size_t limit = protocol::ReleaseQueue::most_for_silent_nodes;
+
+    [[nodiscard]] Relay& relay() const { return servers_[2].relay; }
+    [[nodiscard]] std::size_t grants() const { return grants_of(servers_[2].server); }
+    void heal() const {
+        relay().heal();
+        relay().cut();  // its connections have lost bytes
+    }
+
+    /// Takes many locks, whose releases then vanish on their way to the third server.
+    void lose_many_releases(Client& locks) const {
+        const std::size_t before = grants();
+        std::vector<Guard> guards;
+        for (std::size_t i = 0; i < 2 * limit; ++i) guards.push_back(locks.lock(numbered(i), {.ttl = 5min}));
+        ASSERT_TRUE(poll_until([&] { return grants() > before; }, in_the_end));
+        relay().drop(Way::both);
+        for (Guard& each : guards) EXPECT_TRUE(each.release());
+    }
+};
+INSTANTIATE_TEST_SUITE_P(On, Backlog, ::testing::Values(blocking_forms[1], asio_forms[1]), name_of_form);
+
+TEST_P(Backlog, leaves_no_key_that_the_server_has_granted) {
+    Client locks = relayed_client();
+    lose_many_releases(locks);
+    heal();
+    EXPECT_TRUE(servers_.become_empty(in_the_end));
+}
+
+TEST_P(Backlog, leaves_no_key_of_an_acquire_whose_reply_is_lost) {
+    Client locks = relayed_client();
+    relay().drop(Way::to_client);
+    lose_many_releases(locks);
+    heal();
+    EXPECT_TRUE(servers_.become_empty(in_the_end));
+}
+
+TEST_P(Backlog, keeps_further_acquires_from_the_server_until_it_replies) {
+    Client locks = relayed_client();
+    relay().drop(Way::to_client);
+    std::size_t next_key = 0;
+    const auto is_left_alone = [&] {
+        const std::size_t before = grants();
+        for (std::size_t i = 0; i < limit / 2; ++i)
+            EXPECT_TRUE(locks.lock(numbered(next_key++), {.ttl = 5min}).release());
+        return grants() == before;
+    };
+    EXPECT_TRUE(poll_until(is_left_alone, in_the_end));
+    const Guard guard = locks.lock("k");
+    heal();
+    EXPECT_TRUE(servers_.all_get("k"));
 }
 
 }  // namespace kunci::test::promises::leftovers

@@ -101,7 +101,7 @@ TEST_F(AssertionsDeathTest, a_release_queue_of_a_redlock_takes_no_lease_of_one_s
     script_.lease.release(script_.now, script_.now + 1s, true);
     ReleaseQueue queue{3, 1s};
     EXPECT_DEATH(static_cast<void>(queue.begin_batch({{{.number = 1}, script_.lease}}, script_.now)),
-                 failure_in("release_queue.hpp", "(lease.terms().nodes == 1) == is_one_server_"));
+                 failure_in("release_queue.hpp", "lease.terms().nodes == nodes_"));
 }
 
 }  // namespace kunci::protocol::assertions_test

@@ -620,6 +620,42 @@ TEST(LeaseOnThreeNodes, was_lost_though_a_node_that_never_had_it_says_so_late) {
     EXPECT_EQ(s.lease.release_state(), Lease::Release::not_ours);
 }
 
+TEST(LeaseOnThreeNodes, does_without_a_backlogged_node_and_owes_it_no_release) {
+    LeaseScript s{{.nodes = 3}};
+    s.lease.withhold_acquires_from(kunci::detail::NodeSet::of(0));
+    s.lease.begin({});
+    const auto requests = s.requests();
+    ASSERT_EQ(requests.size(), 2U);
+    for (const Request& each : requests) s.answer(each, LeaseScript::ok());
+    ASSERT_EQ(s.lease.phase(), Phase::held);
+    s.lease.release(s.now, s.now + 1s, false);
+    for (const Request& each : s.requests()) {
+        if (each.node != 0) s.answer(each, LeaseScript::integer(1));
+    }
+    s.wait_for_stragglers();
+    EXPECT_EQ(s.lease.release_state(), Lease::Release::released);
+    EXPECT_FALSE(s.lease.owes_a_release(kunci::protocol::HolderIs::gone));
+}
+
+TEST(LeaseOnThreeNodes, fails_as_unreachable_if_it_needs_the_backlogged_node) {
+    LeaseScript s{{.nodes = 3}};
+    s.lease.withhold_acquires_from(kunci::detail::NodeSet::of(2));
+    s.lease.begin({});
+    const auto requests = s.requests();
+    s.answer(requests.at(0), LeaseScript::ok());
+    s.answer(requests.at(1), LeaseScript::unreachable());
+    EXPECT_EQ(s.lease.try_state(), Try::failed);
+    EXPECT_EQ(s.lease.verdict().code, kunci::Errc::unreachable);
+}
+
+TEST(LeaseOnThreeNodes, still_refreshes_its_key_on_a_backlogged_node) {
+    LeaseScript s{{.nodes = 3}};
+    s.acquire();
+    s.lease.withhold_acquires_from(kunci::detail::NodeSet::of(0));
+    s.now += s.lease.terms().refresh_interval();
+    EXPECT_EQ(s.requests().size(), 3U);
+}
+
 TEST(TtlQuery, is_known_when_a_quorum_has_told) {
     kunci::protocol::TtlQuery question{"lock:k", 3, TimePoint{1s}};
     std::vector<Request> requests;

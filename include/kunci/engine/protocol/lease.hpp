@@ -200,6 +200,9 @@ class Lease {
     /// offset, as in `LeaseTerms`. If it is empty, refreshes never shorten the key.
     void mend_clock_steps(std::optional<Duration> time_of_day) { usual_time_of_day_ = time_of_day; }
 
+    /// From now on, an acquire on one of `nodes` fails without being sent. See `ReleaseQueue::backlogged_nodes`.
+    void withhold_acquires_from(kunci::detail::NodeSet nodes) { backlogged_ = nodes; }
+
     /// Call when the outcomes of the requests in flight will never be delivered.
     void forget_requests() {
         for (auto& node : nodes_) node.forget_request();
@@ -222,8 +225,10 @@ class Lease {
         }
         const TimePoint due_until = phase_ == Phase::held ? vote().refreshes_due_until(now) : now;
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
-            if (!busy.has(i) && nodes_[i].is_due(due_until))
+            if (busy.has(i) || !nodes_[i].is_due(due_until)) continue;
+            if (!backlogged_.has(i) || !is_acquire(next_verb(i)))
                 return make_request(i, id.value_or(last_id_ + 1), now);
+            fail_acquire_unsent(i, id.value_or(last_id_ + 1), now);
         }
         return std::nullopt;
     }
@@ -382,6 +387,11 @@ class Lease {
         return algo::any_of(nodes_, [&](const LeaseNode& node) { return is_left_to(holder, node); });
     }
 
+    /// Whether a key is likely on some node, now or later. See `KeyRecord::is_likely`.
+    [[nodiscard]] bool has_likely_key() const {
+        return algo::any_of(nodes_, [](const LeaseNode& node) { return node.key.is_likely(); });
+    }
+
     /// Whether everything left is on `nodes`, and cannot lock other clients out.
     [[nodiscard]] bool remains_only_on(kunci::detail::NodeSet nodes) const {
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
@@ -507,6 +517,13 @@ class Lease {
         if (phase_ != Phase::held || !node.regular_due) vote().note_request(phase_, now);
         KUNCI_ASSERT(check_invariants());
         return request;
+    }
+
+    /// Goes on as if the node had refused the connection.
+    [[gnu::cold]] void fail_acquire_unsent(NodeIndex index, std::uint64_t id, TimePoint now) {
+        KUNCI_ASSERT(quorum_);
+        static_cast<void>(make_request(index, id, now));
+        on_outcome(index, id, Fault::not_sent(Errc::unreachable, {}), now);
     }
 
     /// `on_outcome` for the request that the node awaits.
@@ -791,6 +808,7 @@ class Lease {
     Try try_state_ = Try::pending;
     // Invariant: has a result exactly if the phase is `over`.
     Release release_state_ = Release::pending;
+    kunci::detail::NodeSet backlogged_;          // see withhold_acquires_from
     TryTerms try_;                               // of the current try, or else of the last one
     std::optional<Duration> usual_time_of_day_;  // see mend_clock_steps
     TimePoint resume_until_ = (TimePoint::max)();

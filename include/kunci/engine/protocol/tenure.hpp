@@ -56,10 +56,11 @@ class Tenure {
     // ---- interface for the driver --------------------------------------------------------------------
 
     /// Like `Lease::next_request`, but returns requests only while the tenure is held. `time_of_day`: see
-    /// `Lease::mend_clock_steps`.
+    /// `Lease::mend_clock_steps`. `backlogged`: see `Lease::withhold_acquires_from`.
     [[nodiscard]] std::optional<Request> next_request(TimePoint now, kunci::detail::NodeSet busy = {},
                                                       std::optional<std::uint64_t> id = std::nullopt,
-                                                      std::optional<Duration> time_of_day = std::nullopt) {
+                                                      std::optional<Duration> time_of_day = std::nullopt,
+                                                      kunci::detail::NodeSet backlogged = {}) {
         if (!held(now) || is_refreshing_) return std::nullopt;
         if (!lease_ && now >= grant_.refresh_until)
             compact_.refresh_at = (TimePoint::max)();  // the caller is late
@@ -69,6 +70,7 @@ class Tenure {
             return begin_plain_refresh(now, id.value_or(1), time_of_day);
         Lease& lease = expanded();
         lease.mend_clock_steps(time_of_day);
+        lease.withhold_acquires_from(backlogged);
         KUNCI_ASSERT(check_invariants());
         return lease.next_request(now, busy, id);
     }

@@ -243,6 +243,7 @@ class Acquire final : protocol::Caller::Owner {
     }
 
     [[nodiscard]] bool sends(Machines& m) {
+        m.lease.withhold_acquires_from(client_.releaser().backlogged_nodes());
         pump_.send_due(m.caller);
         return !m.caller.has_ended_step() && !m.caller.is_over();
     }

@@ -93,6 +93,9 @@ class BackgroundReleaser final {
     /// Takes no mutex.
     [[nodiscard]] bool has_unfinished() const { return has_unfinished_; }
 
+    /// See `protocol::ReleaseQueue::backlogged_nodes`. Takes no mutex.
+    [[nodiscard]] NodeSet backlogged_nodes() const { return backlogged_.load(std::memory_order_relaxed); }
+
     /// See `protocol::OwedReleases::owed_on`.
     [[nodiscard]] NodeSet owed_on(std::string_view key) const {
         if (!has_unfinished()) return {};
@@ -219,15 +222,21 @@ class BackgroundReleaser final {
         KUNCI_ASSERT(is_locked(mutex_));
         owed_.finish_all();
         queue_.start_anew();
+        publish_backlog();
         stopped_at_.reset();
         has_unfinished_ = is_running_ = false;
         for (Follower* each = followers_; each != nullptr; each = each->next_) each->waker_.signal();
+    }
+
+    void publish_backlog() noexcept {
+        backlogged_.store(queue_.backlogged_nodes(), std::memory_order_relaxed);
     }
 
     // ---- the queue as the pump needs it -----------------------------------------------------------------
 
     [[nodiscard]] std::optional<protocol::Request> next_request(TimePoint now) {
         auto request = queue_.next_request(now);
+        publish_backlog();
         if (queue_.has_finished()) {
             const std::lock_guard lock{mutex_};
             note_finished();
@@ -236,6 +245,7 @@ class BackgroundReleaser final {
     }
     void on_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
         const protocol::ReleaseQueue::Progress progress = queue_.on_outcome(node, id, outcome, now);
+        publish_backlog();
         if (progress.lease == nullptr) return;
         if (progress.may_be_free) lines_.note_background_release(progress.lease->key().view());
         const std::lock_guard lock{mutex_};
@@ -251,6 +261,7 @@ class BackgroundReleaser final {
     protocol::ReleaseQueue queue_;
     std::atomic<bool> wants_retry_{false};
     std::atomic<Deadline> ends_by_{(Deadline::max)()};
+    std::atomic<NodeSet> backlogged_{};  // Relaxed: an old value sends or withholds one more acquire.
 
     mutable std::mutex mutex_;  // guards all that follows
     protocol::OwedReleases owed_;

@@ -220,7 +220,9 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     }
 
     std::optional<protocol::Request> next_refresh(TimePoint now, NodeSet busy, std::uint64_t id) final {
-        return tenure()->next_request(now, busy, id, client().state.time_of_day());
+        Client& client = this->client();
+        const NodeSet backlogged = client.releaser().backlogged_nodes();
+        return tenure()->next_request(now, busy, id, client.state.time_of_day(), backlogged);
     }
 
     std::optional<TimePoint> next_refresh_at(TimePoint now, NodeSet busy) noexcept final {

@@ -167,6 +167,15 @@ TEST_F(EarlyClaim, repeats_a_confirmation_that_has_failed_after_a_second) {
     EXPECT_EQ(s_.now, granted_at_ + 1050ms);
 }
 
+TEST_F(EarlyClaim, is_withheld_from_a_backlogged_node_and_tried_again_after_a_second) {
+    s_.answer(acquire_bare_quorum(), LeaseScript::taken());
+    Tenure tenure{std::move(s_.lease)};
+    const TimePoint first_claim_at = tenure.wake_at();
+    EXPECT_FALSE(tenure.next_request(first_claim_at, {}, {}, {}, kunci::detail::NodeSet::of(2)));
+    ASSERT_EQ(tenure.wake_at(), first_claim_at + 1s);
+    EXPECT_EQ(tenure.next_request(tenure.wake_at()).value().verb, Verb::claim);
+}
+
 TEST_F(EarlyClaim, does_not_hide_that_the_quorum_had_gone_before_it) {
     s_.answer(acquire_bare_quorum(), LeaseScript::taken());
     s_.answer(next(), LeaseScript::claimed());

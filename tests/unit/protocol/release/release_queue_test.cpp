@@ -26,12 +26,22 @@ Lease with_keys(std::size_t keys, std::size_t nodes) {
     return script.lease;
 }
 
-/// A lease whose acquire may still arrive, so that its release has follow-ups.
-Lease in_doubt() {
-    LeaseScript script;
+/// A lease whose acquire may still arrive on the first node, so that its release has follow-ups. The other nodes have
+/// granted it.
+Lease in_doubt(std::size_t nodes = 1) {
+    LeaseScript script{{.nodes = nodes}};
     script.lease.begin({});
-    script.request();
+    for (const Request& request : script.requests()) {
+        if (request.node != 0) script.answer(request, LeaseScript::ok());
+    }
     script.lease.forget_requests();
+    return script.lease;
+}
+
+/// A lease on three nodes for a token that does not say which of them have its key.
+Lease of_foreign_token() {
+    LeaseScript script{{.nodes = 3}};
+    script.lease.release_known(script.now, script.now + 1s, {.valid_until = script.now + 30s});
     return script.lease;
 }
 
@@ -65,6 +75,12 @@ struct Rig {
             }
         }
         return failed;
+    }
+    /// The same, and again after a pause, when all leases are due.
+    void run_twice_without_first_node() {
+        run_without_first_node();
+        now += 100ms;
+        run_without_first_node();
     }
 
     TimePoint now{1h};
@@ -158,12 +174,10 @@ TEST(ReleaseQueueTest, is_urgent_until_each_release_has_had_an_answer) {
     EXPECT_TRUE(rig.queue.is_urgent());
 }
 
-TEST(ReleaseQueueTest, drops_the_excess_of_leases_that_remain_only_on_silent_nodes) {
+TEST(ReleaseQueueTest, drops_the_excess_of_leases_whose_keys_on_silent_nodes_are_only_assumed) {
     Rig rig{3};
-    rig.add(with_keys(3, 3), ReleaseQueue::most_for_silent_nodes + 7);
-    rig.run_without_first_node();
-    rig.now += 100ms;
-    rig.run_without_first_node();
+    rig.add(of_foreign_token(), ReleaseQueue::most_for_silent_nodes + 7);
+    rig.run_twice_without_first_node();
     const ReleaseQueue::Leases dropped = rig.queue.take_finished();
     EXPECT_EQ(dropped.size(), 7U);
     for (const auto& [position, lease] : dropped)
@@ -173,10 +187,55 @@ TEST(ReleaseQueueTest, drops_the_excess_of_leases_that_remain_only_on_silent_nod
 TEST(ReleaseQueueTest, drops_no_lease_that_may_lock_others_out) {
     Rig rig{1};
     rig.add(with_keys(1, 1), ReleaseQueue::most_for_silent_nodes + 7);
+    rig.run_twice_without_first_node();
+    EXPECT_TRUE(rig.queue.take_finished().empty());
+    EXPECT_TRUE(rig.queue.backlogged_nodes().empty());
+}
+
+TEST(ReleaseQueueTest, drops_no_lease_that_a_silent_node_has_granted_or_may_still_grant) {
+    for (const Lease& lease : {with_keys(3, 3), in_doubt(3)}) {
+        Rig rig{3};
+        rig.add(lease, ReleaseQueue::most_for_silent_nodes + 7);
+        rig.run_twice_without_first_node();
+        EXPECT_TRUE(rig.queue.take_finished().empty());
+    }
+}
+
+TEST(ReleaseQueueTest, calls_a_silent_node_backlogged_from_its_limit_until_its_first_reply) {
+    Rig rig{3};
+    rig.add(in_doubt(3), ReleaseQueue::most_for_silent_nodes - 1);
+    rig.run_without_first_node();
+    EXPECT_TRUE(rig.queue.backlogged_nodes().empty());
+    rig.add(in_doubt(3));
+    EXPECT_EQ(rig.queue.backlogged_nodes(), kunci::detail::NodeSet::of(0));
+    rig.add(in_doubt(3));  // so that the limit is still reached after one reply
     rig.run_without_first_node();
     rig.now += 100ms;
+    rig.answer(rig.batch().at(0), LeaseScript::integer(0));
+    EXPECT_TRUE(rig.queue.backlogged_nodes().empty());
+}
+
+TEST(ReleaseQueueTest, calls_no_node_backlogged_once_its_keys_have_expired) {
+    Rig rig{3};
+    rig.add(in_doubt(3), ReleaseQueue::most_for_silent_nodes);
     rig.run_without_first_node();
-    EXPECT_TRUE(rig.queue.take_finished().empty());
+    rig.now += 1min;
+    rig.run_without_first_node();
+    EXPECT_EQ(rig.queue.take_finished().size(), ReleaseQueue::most_for_silent_nodes);
+    EXPECT_TRUE(rig.queue.backlogged_nodes().empty());
+}
+
+TEST(ReleaseQueueTest, calls_no_node_backlogged_if_the_others_are_no_quorum) {
+    Rig rig{3};
+    rig.add(with_keys(3, 3), ReleaseQueue::most_for_silent_nodes);
+    for (auto sent = rig.batch(); !sent.empty(); sent = rig.batch()) {
+        for (const Request& request : sent)
+            rig.answer(request, request.node < 2 ? LeaseScript::unreachable() : LeaseScript::integer(1));
+    }
+    EXPECT_TRUE(rig.queue.backlogged_nodes().empty());
+    rig.now += 100ms;
+    rig.run_without_first_node();
+    EXPECT_EQ(rig.queue.backlogged_nodes(), kunci::detail::NodeSet::of(0));
 }
 
 TEST(ReleaseQueueTest, reports_a_free_lock_at_the_first_reply_and_when_a_follow_up_finds_the_key) {

@@ -75,6 +75,7 @@ class KeyRecord {
         if (verdict.answer == Verdict::Answer::yes) {
             settle_one_acquire();
             state_ = KeyState::ours;
+            is_assumed_ = false;
         } else if (verdict.answer == Verdict::Answer::no) {
             state_ = KeyState::not_ours;
             refresh_pending_ = false;  // no key is left that a late refresh could extend
@@ -112,6 +113,7 @@ class KeyRecord {
         const bool in_doubt = key_on_nodes.in_doubt.has(node);
         if (!key_on_nodes.absent.has(node)) {
             state_ = KeyState::ours;
+            is_assumed_ = !key_on_nodes.certain.has(node);
             refresh_pending_ = in_doubt;
         } else if (in_doubt) {
             state_ = KeyState::unknown;
@@ -129,6 +131,8 @@ class KeyRecord {
     [[nodiscard]] bool may_revive() const { return acquire_pending() || refresh_pending_; }
     /// Whether the key may exist with our token, now or later.
     [[nodiscard]] bool may_exist() const { return is(KeyState::ours) || acquire_pending(); }
+    /// Like `may_exist`, but false for a key that is only assumed, because a token does not say which nodes have it.
+    [[nodiscard]] bool is_likely() const { return (is(KeyState::ours) && !is_assumed_) || acquire_pending(); }
 
     /// Whether the background must release the key. It must watch for a late command in any case. A key that
     /// may exist is left to the holder if `holder_will_release`.
@@ -148,6 +152,7 @@ class KeyRecord {
     TimePoint certain_until_ = (TimePoint::min)();
     int acquires_pending_ = 0;
     KeyState state_ = KeyState::untouched;
+    bool is_assumed_ = false;  // the record began as `ours` without a reply that says so
     bool refresh_pending_ = false;
     bool release_pending_ = false;
 };

@@ -6,6 +6,7 @@
 #include <kunci/engine/protocol/acquire/queue/queue_findings.hpp>
 #include <kunci/engine/protocol/client/send_window.hpp>
 #include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/quorum/silent_nodes.hpp>
@@ -37,14 +38,14 @@ class ReleaseQueue {
 
     /// The most requests sent in one batch, so that a new lease need not wait behind all the others.
     static constexpr std::size_t max_batch = 512;
-    /// Above this many leases, those that remain only on silent nodes are dropped. They lock no client out,
-    /// and a node can hang for a long time.
+    /// Limits the memory that a silent node costs, because it can hang for a long time. See `backlogged_nodes` and
+    /// `is_excess`.
     static constexpr std::size_t most_for_silent_nodes = 1000;
     /// The least time of the last round. It gets no more after a reply if no lease can lock other clients out.
     static constexpr Duration shortest_last_round = std::chrono::milliseconds{50};
 
     ReleaseQueue(std::size_t nodes, Duration operation_timeout)
-        : is_one_server_{nodes == 1}, operation_timeout_{operation_timeout}, silent_{pause_of_silent_node()} {
+        : nodes_{nodes}, operation_timeout_{operation_timeout}, silent_{pause_of_silent_node()} {
         KUNCI_ASSERT(operation_timeout == background_timeout(operation_timeout));
     }
     ReleaseQueue(const ReleaseQueue&) = delete;
@@ -58,9 +59,9 @@ class ReleaseQueue {
         while (!added.empty()) {
             [[maybe_unused]] const Lease& lease = added.begin()->second;
             KUNCI_ASSERT(lease.release_has_begun());
-            KUNCI_ASSERT((lease.terms().nodes == 1) == is_one_server_);
+            KUNCI_ASSERT(lease.terms().nodes == nodes_);
             // With several servers new leases go first, because the requests of the older ones were all sent at once.
-            leases_.take(added, is_one_server_ ? now : first);
+            leases_.take(added, is_one_server() ? now : first);
         }
         batch_size_ = 0;
         KUNCI_ASSERT(check_invariants());
@@ -121,6 +122,18 @@ class ReleaseQueue {
 
     /// Whether the work is worth keeping a process alive. Follow-ups are not, nor are keys that lock nobody out.
     [[nodiscard]] bool is_urgent() const { return is_stopping() || leases_.any_blocks_others(); }
+
+    /// Returns the silent nodes that must get no more acquires until they reply. A quorum goes on without them at full
+    /// speed, and each acquire would add a lease that cannot be dropped. If they are too many for that, none is
+    /// returned: the callers then wait for them, which slows the callers down.
+    [[nodiscard]] kunci::detail::NodeSet backlogged_nodes() const {
+        kunci::detail::NodeSet found;
+        for (NodeIndex node = 0; node < nodes_; ++node) {
+            if (silent_.all().has(node) && leases_.unreleased_on(node) >= most_for_silent_nodes)
+                found.add(node);
+        }
+        return nodes_ - found.size() >= quorum_of(nodes_) ? found : kunci::detail::NodeSet{};
+    }
 
     /// Drops all leases, so that their keys expire.
     void clear() noexcept {
@@ -220,6 +233,7 @@ class ReleaseQueue {
         return (std::min)(short_time(), max_pause_of_silent_node);
     }
 
+    [[nodiscard]] bool is_one_server() const { return nodes_ == 1; }
     [[nodiscard]] bool is_stopping() const { return stop_by_ != (TimePoint::max)(); }
     [[nodiscard]] TimePoint follow_ups_from() const {
         return is_stopping() ? (TimePoint::min)() : follow_ups_.pauses_until();
@@ -262,10 +276,11 @@ class ReleaseQueue {
         leases_.move_to(finished_, entry);
     }
 
-    /// See `most_for_silent_nodes`. Such leases are due together when a pause ends, so the oldest ones are dropped.
+    /// Whether to drop a lease whose release is only a precaution. Such leases are due together when a pause ends, so
+    /// the oldest ones are dropped. A likely key is never given up: it locks all clients out once other nodes fail.
     [[nodiscard]] bool is_excess(const Entry& entry) const {
         return leases_.size() > most_for_silent_nodes && entry.first.due != first &&
-               entry.second.remains_only_on(silent_.all());
+               entry.second.remains_only_on(silent_.all()) && !entry.second.has_likely_key();
     }
 
     /// A reply ends the pause of its node, so the leases that await the end of that pause are due sooner.
@@ -278,13 +293,13 @@ class ReleaseQueue {
     /// Returns the nodes that get no request now. A single server is never paused, because it delays no
     /// other. No node is paused in the last round, which is every lease's last chance.
     [[nodiscard]] kunci::detail::NodeSet paused(TimePoint now) const {
-        if (is_one_server_ || is_stopping() || is_hurried_) return {};
+        if (is_one_server() || is_stopping() || is_hurried_) return {};
         return silent_.paused(now);
     }
 
     /// The last round ignores the window, because its time is short.
     [[nodiscard]] bool is_window_full() const {
-        return is_one_server_ && !is_stopping() &&
+        return is_one_server() && !is_stopping() &&
                in_flight_.size() >= (is_hurried_ ? SendWindow::in_a_hurry : window_.size());
     }
 
@@ -319,9 +334,9 @@ class ReleaseQueue {
         return true;
     }
 
-    const bool is_one_server_;
+    const std::size_t nodes_;
     const Duration operation_timeout_;
-    // Invariant: each has begun its release, and has one node exactly if is_one_server_.
+    // Invariant: each has begun its release, and has nodes_ nodes.
     ReleaseSchedule leases_;
     Leases finished_;
     // By request id. Invariant: each is awaited by one of leases_, which has at most one for each node.

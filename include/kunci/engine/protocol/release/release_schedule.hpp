@@ -1,10 +1,13 @@
 #pragma once
 
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/node_set.hpp>
 #include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
@@ -29,6 +32,7 @@ class ReleaseSchedule {
         // What the lease said when it was last scheduled:
         bool only_follow_ups = false;
         bool blocks_others = false;
+        kunci::detail::NodeSet unreleased = {};
 
         friend bool operator<(const Position& a, const Position& b) {
             return std::tie(a.only_follow_ups, a.due, a.number) <
@@ -41,6 +45,8 @@ class ReleaseSchedule {
     [[nodiscard]] bool empty() const { return leases_.empty(); }
     [[nodiscard]] std::size_t size() const { return leases_.size(); }
     [[nodiscard]] bool any_blocks_others() const { return blocking_ != 0; }
+    /// How many leases may have a key on `node`, whose release it has yet to answer.
+    [[nodiscard]] std::size_t unreleased_on(NodeIndex node) const { return unreleased_[node]; }
 
     /// Takes the first lease out of `from`.
     Entry& take(Leases& from, TimePoint due) noexcept {
@@ -60,6 +66,7 @@ class ReleaseSchedule {
     void clear() noexcept {
         leases_.clear();
         blocking_ = 0;
+        unreleased_ = {};
     }
 
     /// Returns null if no lease is due at `now`. Follow-up releases go last, and not before `follow_ups_from`.
@@ -85,7 +92,9 @@ class ReleaseSchedule {
   private:
     [[nodiscard]] static Position before_follow_ups() { return {.number = 0, .only_follow_ups = true}; }
     [[nodiscard]] static Position position_of(const Entry& entry, TimePoint due) {
-        return {entry.first.number, due, entry.second.only_follow_ups(), blocks_others(entry.second)};
+        const Lease& lease = entry.second;
+        return {entry.first.number, due, lease.only_follow_ups(), blocks_others(lease),
+                lease.unreleased_nodes()};
     }
 
     Entry& insert(Leases::node_type node, const Position& position) noexcept {
@@ -93,6 +102,9 @@ class ReleaseSchedule {
         // A precondition, but checked in each build: otherwise g++ 11 and 12 warn that `key()` may be null.
         if (node.empty()) std::abort();
         if (position.blocks_others) ++blocking_;
+        for (NodeIndex index = 0; index < node.mapped().terms().nodes; ++index) {
+            if (position.unreleased.has(index)) ++unreleased_[index];
+        }
         node.key() = position;
         return *leases_.insert(leases_.end(), std::move(node));
     }
@@ -101,11 +113,15 @@ class ReleaseSchedule {
         const auto found = leases_.find(entry.first);
         KUNCI_ASSERT(found != leases_.end());
         if (entry.first.blocks_others) --blocking_;
+        for (NodeIndex index = 0; index < entry.second.terms().nodes; ++index) {
+            if (entry.first.unreleased.has(index)) --unreleased_[index];
+        }
         return leases_.extract(found);
     }
 
     Leases leases_;
     std::size_t blocking_ = 0;  // the number of positions with `blocks_others`
+    std::array<std::size_t, kunci::detail::NodeSet::capacity> unreleased_{};  // the same for `unreleased`
 };
 
 }  // namespace kunci::protocol
