@@ -238,6 +238,37 @@ TEST(ReleaseQueueTest, calls_no_node_backlogged_if_the_others_are_no_quorum) {
     EXPECT_EQ(rig.queue.backlogged_nodes(), kunci::detail::NodeSet::of(0));
 }
 
+/// The first node is silent, and has so long a backlog that its leases skip one pause.
+class LongBacklog : public ::testing::Test {
+  protected:
+    static constexpr std::size_t leases = ReleaseQueue::most_per_pause + 300;
+
+    LongBacklog() {
+        rig_.add(with_keys(1, 3), leases);
+        rig_.run_without_first_node();
+        rig_.now += 200ms;
+        probes_ = rig_.batch();
+    }
+
+    Rig rig_{3};
+    std::vector<Request> probes_;
+};
+
+TEST_F(LongBacklog, skips_a_pause_but_not_once_the_node_replies) {
+    ASSERT_EQ(probes_.size(), 1U);
+    EXPECT_EQ(rig_.queue.wake_at(), rig_.now + 200ms);
+    rig_.answer(probes_[0]);
+    EXPECT_EQ(rig_.batch().size(), SilentNodes::most_without_answer);
+}
+
+TEST_F(LongBacklog, delays_no_release_on_the_other_nodes) {
+    constexpr std::size_t burst = 3 * SilentNodes::most_without_answer;
+    rig_.add(with_keys(3, 3), burst);
+    ASSERT_TRUE(rig_.queue.is_urgent());
+    rig_.run_without_first_node();
+    EXPECT_FALSE(rig_.queue.is_urgent());
+}
+
 TEST(ReleaseQueueTest, reports_a_free_lock_at_the_first_reply_and_when_a_follow_up_finds_the_key) {
     Rig rig{1};
     rig.add(in_doubt());

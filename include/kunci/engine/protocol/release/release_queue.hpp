@@ -6,6 +6,7 @@
 #include <kunci/engine/protocol/acquire/queue/queue_findings.hpp>
 #include <kunci/engine/protocol/client/send_window.hpp>
 #include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
@@ -41,6 +42,9 @@ class ReleaseQueue {
     /// Limits the memory that a silent node costs, because it can hang for a long time. See `backlogged_nodes` and
     /// `is_excess`.
     static constexpr std::size_t most_for_silent_nodes = 1000;
+    /// The leases that await a paused node are looked at when the pause ends. Of a longer backlog, only about so many
+    /// are looked at for each pause or reply. The work would otherwise grow with the square of its length.
+    static constexpr std::size_t most_per_pause = 2000;
     /// The least time of the last round. It gets no more after a reply if no lease can lock other clients out.
     static constexpr Duration shortest_last_round = std::chrono::milliseconds{50};
 
@@ -93,7 +97,8 @@ class ReleaseQueue {
     /// Makes all unanswered releases due. Their locks would otherwise stay taken on the new master for the rest
     /// of a pause.
     void note_failover(TimePoint now) {
-        for_each_due((TimePoint::max)(), now, [&](Lease& lease) { lease.retry_release(now); });
+        for_each_due((TimePoint::max)(), leases_.size(), now,
+                     [&](Lease& lease) { lease.retry_release(now); });
         KUNCI_ASSERT(check_invariants());
     }
 
@@ -240,17 +245,30 @@ class ReleaseQueue {
     }
 
     void begin_last_round(TimePoint now) {
-        for_each_due((TimePoint::max)(), now, [&](Lease& lease) {
+        for_each_due((TimePoint::max)(), leases_.size(), now, [&](Lease& lease) {
             const TimePoint end = saturating_add(now, lease.terms().destructor_timeout());
             lease.release_at_last(now, (std::min)(stop_by_, end));
         });
         last_round_ = Round::started;
     }
 
-    /// A request to a paused node is due when a pause ends.
+    /// A request to a paused node is due when a pause ends, or some pauses later if the node has a long backlog.
     [[nodiscard]] TimePoint due_at(const Lease& lease, TimePoint now) const {
-        return (std::min)(lease.wake_at(paused(now)),
-                          (std::max)(lease.wake_at(), silent_.next_request_at(now)));
+        const Duration skipped = skipped_pauses(lease.unreleased_nodes());
+        const TimePoint after_pause = saturating_add(silent_.next_request_at(now), skipped);
+        return (std::min)(lease.wake_at(paused(now)), (std::max)(lease.wake_at(), after_pause));
+    }
+
+    /// See `most_per_pause`. The shortest backlog of `nodes` counts, so that no node delays another. A silent node is
+    /// still asked once a second.
+    [[nodiscard]] Duration skipped_pauses(kunci::detail::NodeSet nodes) const {
+        std::size_t backlog = nodes.empty() ? 0 : leases_.size();
+        for (NodeIndex node = 0; node < nodes_; ++node) {
+            if (nodes.has(node)) backlog = (std::min)(backlog, leases_.unreleased_on(node));
+        }
+        const Duration pause = pause_of_silent_node();
+        const auto skipped = static_cast<Duration::rep>(backlog / most_per_pause);
+        return (std::min)(pause * skipped, ReleaseBackoff::longest - pause);
     }
 
     void schedule(Entry& entry, TimePoint now) noexcept {
@@ -258,10 +276,14 @@ class ReleaseQueue {
         leases_.reschedule(entry, due_at(entry.second, now));
     }
 
-    /// Calls `change` for each lease that is due by `time`, and schedules it anew.
-    void for_each_due(TimePoint time, TimePoint now, const auto& change) noexcept {
+    /// Calls `change` for each lease that is due by `time`, up to `most` of them, and schedules it anew.
+    void for_each_due(TimePoint time, std::size_t most, TimePoint now, const auto& change) noexcept {
         Leases due;
-        while (Entry* entry = leases_.first_due(time, first)) leases_.move_to(due, *entry);
+        while (due.size() < most) {
+            Entry* const entry = leases_.first_due(time, first);
+            if (entry == nullptr) break;
+            leases_.move_to(due, *entry);
+        }
         while (!due.empty()) {
             Entry& entry = leases_.take(due, first);
             change(entry.second);
@@ -287,7 +309,11 @@ class ReleaseQueue {
     void note_answer(NodeIndex node, TimePoint now) {
         const bool was_paused = paused(now).has(node);
         silent_.note_answer(node, now);
-        if (was_paused) for_each_due(saturating_add(now, pause_of_silent_node()), now, [](Lease&) {});
+        if (!was_paused) return;
+        // Twice, because the backlog may have been longer when they were scheduled.
+        const Duration skipped = 2 * skipped_pauses(kunci::detail::NodeSet::of(node));
+        for_each_due(saturating_add(now, pause_of_silent_node() + skipped), most_per_pause, now,
+                     [](Lease&) {});
     }
 
     /// Returns the nodes that get no request now. A single server is never paused, because it delays no
