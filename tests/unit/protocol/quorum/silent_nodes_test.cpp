@@ -47,6 +47,20 @@ TEST(SilentNodes, include_a_node_with_many_unanswered_requests_after_a_pause) {
     EXPECT_TRUE(nodes.paused(first_asked + 11ms).empty());
 }
 
+TEST(SilentNodes, get_more_requests_after_many_replies_that_come_together) {
+    SilentNodes nodes{10ms};
+    const auto ask_until_paused = [&] {
+        std::size_t requests = 0;
+        for (; nodes.paused(first_asked).empty(); ++requests) nodes.note_request(0, first_asked);
+        return requests;
+    };
+    for (std::size_t left = ask_until_paused(); left != 0; --left) {
+        nodes.return_room(0);
+        nodes.note_answer(0, first_asked);
+    }
+    EXPECT_EQ(ask_until_paused(), 2 * SilentNodes::most_without_answer - 1);
+}
+
 TEST(SilentNodes, are_as_good_as_others_by_their_first_answer) {
     SilentNodes nodes{10ms};
     for (const auto at : {0ms, 10ms}) {

@@ -15,7 +15,8 @@ namespace kunci::protocol {
 /// is to send. Its first reply makes it a normal node again. Not thread-safe.
 class SilentNodes {
   public:
-    /// A node is also paused after this many requests without a reply. It may be silent, or just busy.
+    /// A node is also paused after this many requests without a reply. It may be silent, or just busy. See
+    /// `return_room`.
     static constexpr std::size_t most_without_answer = 64;
 
     /// `pause` is the time between two requests to a paused node.
@@ -24,11 +25,16 @@ class SilentNodes {
     void note_request(NodeIndex node, TimePoint now) {
         if (behind_.has(node) && now >= end_of_pause(node)) silent_.add(node);
         nodes_[node].asked_at = now;
-        if (++nodes_[node].unanswered == most_without_answer) behind_.add(node);
+        std::size_t& room = nodes_[node].room;
+        if (room != 0) --room;
+        if (room == 0) behind_.add(node);
     }
+    /// Call with the reply to each request, before `note_answer`. The replies of a far node come together. If they made
+    /// room for `most_without_answer` requests only, that node would get no more in each round trip.
+    void return_room(NodeIndex node) { ++nodes_[node].room; }
     void note_answer(NodeIndex node, TimePoint now) {
         nodes_[node].answered_at = now;
-        nodes_[node].unanswered = 0;
+        nodes_[node].room = (std::max)(nodes_[node].room, most_without_answer);
         behind_.remove(node);
         silent_.remove(node);
     }
@@ -58,7 +64,7 @@ class SilentNodes {
     struct Node {
         TimePoint asked_at = (TimePoint::min)();
         TimePoint answered_at = (TimePoint::min)();
-        std::size_t unanswered = 0;  // requests since the last reply
+        std::size_t room = most_without_answer;  // how many more requests may go without a reply
     };
 
     template <typename Visit>

@@ -180,6 +180,7 @@ class ReleaseQueue {
     [[nodiscard]] Progress on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome,
                                       TimePoint now) {
         if (outcome.has_reply()) {
+            silent_.return_room(node);
             note_answer(node, now);
             heard_at_ = now;
         }
