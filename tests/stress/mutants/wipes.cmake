@@ -19,7 +19,8 @@ change(engine/protocol/refresh/refresh_plan.hpp "if (node.has_key()) return;" "i
 
 mutant(slow_claim_after_a_failure "a server that was away gets its keys within a second" ORACLE wipe_survival WITHIN 30
     WORLD --survival --servers 3)
-change(engine/protocol/refresh/refresh_plan.hpp "return longest;" "return MUTANT ? terms.ttl : longest;")
+change(engine/protocol/refresh/refresh_plan.hpp "return heartbeat_interval(terms.ttl);"
+    "return MUTANT ? terms.ttl : heartbeat_interval(terms.ttl);")
 
 mutant(turn_kept_from_the_holder "a waiter soon frees the server of the queue" ORACLE wipe_survival WITHIN 100
     WORLD --survival --servers 3)

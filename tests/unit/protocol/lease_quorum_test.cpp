@@ -620,32 +620,69 @@ TEST(LeaseOnThreeNodes, was_lost_though_a_node_that_never_had_it_says_so_late) {
     EXPECT_EQ(s.lease.release_state(), Lease::Release::not_ours);
 }
 
-TEST(LeaseOnThreeNodes, does_without_a_backlogged_node_and_owes_it_no_release) {
-    LeaseScript s{{.nodes = 3}};
-    s.lease.withhold_acquires_from(kunci::detail::NodeSet::of(0));
-    s.lease.begin({});
-    const auto requests = s.requests();
-    ASSERT_EQ(requests.size(), 2U);
-    for (const Request& each : requests) s.answer(each, LeaseScript::ok());
-    ASSERT_EQ(s.lease.phase(), Phase::held);
-    s.lease.release(s.now, s.now + 1s, false);
-    for (const Request& each : s.requests()) {
-        if (each.node != 0) s.answer(each, LeaseScript::integer(1));
+/// A try of one second, whose first node has a backlog.
+class BackloggedNode : public ::testing::Test {
+  protected:
+    BackloggedNode() {
+        s_.lease.withhold_acquires_from(kunci::detail::NodeSet::of(0));
+        s_.lease.begin({.deadline = s_.now + 1s});
+        others_ = s_.requests();
     }
-    s.wait_for_stragglers();
-    EXPECT_EQ(s.lease.release_state(), Lease::Release::released);
-    EXPECT_FALSE(s.lease.owes_a_release(kunci::protocol::HolderIs::gone));
+
+    LeaseScript s_{{.nodes = 3}};
+    std::vector<Request> others_;
+};
+
+TEST_F(BackloggedNode, gets_no_command_of_a_lock_that_the_others_grant) {
+    ASSERT_EQ(others_.size(), 2U);
+    for (const Request& each : others_) s_.answer(each, LeaseScript::ok());
+    ASSERT_EQ(s_.lease.phase(), Phase::held);
+    s_.lease.release(s_.now, s_.now + 1s, false);
+    const auto releases = s_.requests();
+    EXPECT_EQ(releases.size(), 2U);
+    for (const Request& each : releases) s_.answer(each, LeaseScript::integer(1));
+    EXPECT_EQ(s_.lease.release_state(), Lease::Release::released);
+    EXPECT_FALSE(s_.lease.owes_a_release(kunci::protocol::HolderIs::gone));
 }
 
-TEST(LeaseOnThreeNodes, fails_as_unreachable_if_it_needs_the_backlogged_node) {
+TEST_F(BackloggedNode, is_not_asked_to_decide_a_split_vote) {
+    s_.answer(others_.at(0), LeaseScript::ok());
+    s_.answer(others_.at(1), LeaseScript::taken());
+    s_.wait_for_stragglers();
+    EXPECT_EQ(s_.lease.try_state(), Try::refused);
+    EXPECT_TRUE(s_.idle());
+}
+
+TEST_F(BackloggedNode, is_asked_at_once_when_another_node_fails) {
+    s_.answer(others_.at(0), LeaseScript::ok());
+    s_.answer(others_.at(1), LeaseScript::unreachable());
+    s_.answer(s_.request(), LeaseScript::ok());
+    EXPECT_EQ(s_.lease.phase(), Phase::held);
+}
+
+TEST_F(BackloggedNode, is_asked_after_a_quarter_of_the_time_when_another_node_hangs) {
+    s_.answer(others_.at(0), LeaseScript::ok());
+    ASSERT_EQ(s_.lease.wake_at(), s_.now + 250ms);
+    s_.now += 250ms;
+    s_.answer(s_.request(), LeaseScript::ok());
+    EXPECT_EQ(s_.lease.phase(), Phase::held);
+}
+
+TEST(LeaseOnThreeNodes, withholds_nothing_if_the_nodes_without_a_backlog_are_no_quorum) {
     LeaseScript s{{.nodes = 3}};
-    s.lease.withhold_acquires_from(kunci::detail::NodeSet::of(2));
+    s.lease.withhold_acquires_from(kunci::detail::NodeSet::of(0) | kunci::detail::NodeSet::of(2));
     s.lease.begin({});
-    const auto requests = s.requests();
-    s.answer(requests.at(0), LeaseScript::ok());
-    s.answer(requests.at(1), LeaseScript::unreachable());
-    EXPECT_EQ(s.lease.try_state(), Try::failed);
-    EXPECT_EQ(s.lease.verdict().code, kunci::Errc::unreachable);
+    EXPECT_EQ(s.requests().size(), 3U);
+}
+
+TEST(LeaseOnThreeNodes, expects_no_key_of_an_unanswered_refresh_where_its_token_had_none) {
+    LeaseScript s{{.nodes = 3}};
+    s.lease.resume(s.now + 1s, {.key_on_nodes = {.absent = kunci::detail::NodeSet::of(2)}});
+    for (const Request& each : s.requests()) {
+        if (each.node != 2) s.answer(each, LeaseScript::integer(1000));
+    }
+    ASSERT_EQ(s.lease.phase(), Phase::held);
+    EXPECT_TRUE(s.lease.key_on_nodes().in_doubt.empty());
 }
 
 TEST(LeaseOnThreeNodes, still_refreshes_its_key_on_a_backlogged_node) {

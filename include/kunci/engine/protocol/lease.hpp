@@ -200,7 +200,7 @@ class Lease {
     /// offset, as in `LeaseTerms`. If it is empty, refreshes never shorten the key.
     void mend_clock_steps(std::optional<Duration> time_of_day) { usual_time_of_day_ = time_of_day; }
 
-    /// From now on, an acquire on one of `nodes` fails without being sent. See `ReleaseQueue::backlogged_nodes`.
+    /// From now on, `nodes` get an acquire only if the lease needs them. See `ReleaseQueue::backlogged_nodes`.
     void withhold_acquires_from(kunci::detail::NodeSet nodes) { backlogged_ = nodes; }
 
     /// Call when the outcomes of the requests in flight will never be delivered.
@@ -226,9 +226,8 @@ class Lease {
         const TimePoint due_until = phase_ == Phase::held ? vote().refreshes_due_until(now) : now;
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
             if (busy.has(i) || !nodes_[i].is_due(due_until)) continue;
-            if (!backlogged_.has(i) || !is_acquire(next_verb(i)))
-                return make_request(i, id.value_or(last_id_ + 1), now);
-            fail_acquire_unsent(i, id.value_or(last_id_ + 1), now);
+            if (!is_withheld(i)) return make_request(i, id.value_or(last_id_ + 1), now);
+            withhold(i, now);
         }
         return std::nullopt;
     }
@@ -387,9 +386,10 @@ class Lease {
         return algo::any_of(nodes_, [&](const LeaseNode& node) { return is_left_to(holder, node); });
     }
 
-    /// Whether a key is likely on some node, now or later. See `KeyRecord::is_likely`.
-    [[nodiscard]] bool has_likely_key() const {
-        return algo::any_of(nodes_, [](const LeaseNode& node) { return node.key.is_likely(); });
+    /// Whether the release is only a precaution on each node: it was answered, or the key is not likely there.
+    [[nodiscard]] bool is_precaution() const {
+        return !algo::any_of(
+            nodes_, [](const LeaseNode& node) { return node.is_unreleased() && node.key.is_likely(); });
     }
 
     /// Whether everything left is on `nodes`, and cannot lock other clients out.
@@ -519,13 +519,6 @@ class Lease {
         return request;
     }
 
-    /// Goes on as if the node had refused the connection.
-    [[gnu::cold]] void fail_acquire_unsent(NodeIndex index, std::uint64_t id, TimePoint now) {
-        KUNCI_ASSERT(quorum_);
-        static_cast<void>(make_request(index, id, now));
-        on_outcome(index, id, Fault::not_sent(Errc::unreachable, {}), now);
-    }
-
     /// `on_outcome` for the request that the node awaits.
     [[nodiscard]] const Verdict* take_outcome(NodeIndex index, const Outcome& outcome, TimePoint now) {
         LeaseNode& node = nodes_[index];
@@ -607,6 +600,7 @@ class Lease {
         node.progress = LeaseNode::Progress::answered;
         if (try_state_ != Try::pending) note_late_answer(node);
         if (node.exchange.said(Verdict::Answer::yes)) node.extend(terms_.validity());
+        if (!node.exchange.is_definite()) send_withheld_if_needed(now);
         settle_try(now);
     }
 
@@ -680,6 +674,32 @@ class Lease {
         if (release_state_ == Release::pending) return;
         phase_ = Phase::over;
         vote().sum_up(nodes_);
+    }
+
+    // ---- nodes with a backlog ------------------------------------------------------------------------
+
+    /// Only an early claim is withheld, or the first request of a try that has a quorum of other nodes to ask.
+    [[nodiscard]] bool is_withheld(NodeIndex index) const {
+        if (!backlogged_.has(index) || !is_acquire(next_verb(index))) return false;
+        const LeaseNode& node = nodes_[index];
+        if (phase_ == Phase::held) return node.regular_due.has_value();
+        return node.due == (TimePoint::min)() && has_quorum_without(backlogged_, nodes_);
+    }
+
+    /// Another node may hang by now, so a try withholds its acquire only for a part of its time.
+    [[gnu::cold]] void withhold(NodeIndex index, TimePoint now) {
+        LeaseNode& node = nodes_[index];
+        if (phase_ == Phase::held) return refreshes_.postpone_claim(node, terms_, now);
+        node.exchange.withhold(next_verb(index), now);
+        node.due = now + saturating_until(now, request_deadline(now)) / 4;
+    }
+
+    /// Call when a node has failed in a try.
+    void send_withheld_if_needed(TimePoint now) {
+        if (has_quorum_without(backlogged_, nodes_)) return;
+        for (LeaseNode& node : nodes_) {
+            if (node.due > now) node.due = now;
+        }
     }
 
     // ---- building requests ---------------------------------------------------------------------------

@@ -222,21 +222,21 @@ class BackgroundReleaser final {
         KUNCI_ASSERT(is_locked(mutex_));
         owed_.finish_all();
         queue_.start_anew();
-        publish_backlog();
+        backlogged_.store({}, std::memory_order_relaxed);
         stopped_at_.reset();
         has_unfinished_ = is_running_ = false;
         for (Follower* each = followers_; each != nullptr; each = each->next_) each->waker_.signal();
     }
 
-    void publish_backlog() noexcept {
-        backlogged_.store(queue_.backlogged_nodes(), std::memory_order_relaxed);
+    void publish_backlog(TimePoint now) noexcept {
+        backlogged_.store(queue_.backlogged_nodes(now), std::memory_order_relaxed);
     }
 
     // ---- the queue as the pump needs it -----------------------------------------------------------------
 
     [[nodiscard]] std::optional<protocol::Request> next_request(TimePoint now) {
         auto request = queue_.next_request(now);
-        publish_backlog();
+        publish_backlog(now);
         if (queue_.has_finished()) {
             const std::lock_guard lock{mutex_};
             note_finished();
@@ -245,7 +245,7 @@ class BackgroundReleaser final {
     }
     void on_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
         const protocol::ReleaseQueue::Progress progress = queue_.on_outcome(node, id, outcome, now);
-        publish_backlog();
+        publish_backlog(now);
         if (progress.lease == nullptr) return;
         if (progress.may_be_free) lines_.note_background_release(progress.lease->key().view());
         const std::lock_guard lock{mutex_};

@@ -13,6 +13,8 @@ namespace kunci::detail {
 struct KeyOnNodes {
     /// Identifies the list of nodes, including its order, that the sets below refer to. 0 for a single node.
     std::uint64_t nodes_id = 0;
+    /// Nodes whose last reply has said that the key is ours.
+    NodeSet confirmed = {};
     /// Nodes where the key certainly holds our token until `certain_until`.
     NodeSet certain = {};
     TimePoint certain_until = (TimePoint::min)();
@@ -31,7 +33,7 @@ struct KeyOnNodes {
     std::vector<LateReply::List> late_replies = {};
 
     /// Returns this knowledge for the list of nodes `id`. If the nodes or their order differ, the positions
-    /// mean nothing: no node is certain or absent, and a doubt about one node applies to all.
+    /// mean nothing: no node is confirmed, certain or absent, and a doubt about one node applies to all.
     [[nodiscard]] KeyOnNodes for_nodes(std::uint64_t id) const {
         if (id == nodes_id) return *this;
         return {.nodes_id = id,

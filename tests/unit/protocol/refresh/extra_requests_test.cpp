@@ -167,13 +167,23 @@ TEST_F(EarlyClaim, repeats_a_confirmation_that_has_failed_after_a_second) {
     EXPECT_EQ(s_.now, granted_at_ + 1050ms);
 }
 
-TEST_F(EarlyClaim, is_withheld_from_a_backlogged_node_and_tried_again_after_a_second) {
-    s_.answer(acquire_bare_quorum(), LeaseScript::taken());
+TEST_F(EarlyClaim, is_withheld_from_a_backlogged_node_and_follows_soon_after_the_backlog) {
+    s_.answer(acquire_bare_quorum(), LeaseScript::unreachable());
     Tenure tenure{std::move(s_.lease)};
     const TimePoint first_claim_at = tenure.wake_at();
     EXPECT_FALSE(tenure.next_request(first_claim_at, {}, {}, {}, kunci::detail::NodeSet::of(2)));
-    ASSERT_EQ(tenure.wake_at(), first_claim_at + 1s);
+    ASSERT_LE(tenure.wake_at(), first_claim_at + 100ms);
     EXPECT_EQ(tenure.next_request(tenure.wake_at()).value().verb, Verb::claim);
+}
+
+TEST_F(EarlyClaim, that_is_withheld_leaves_the_regular_claim_alone) {
+    s_.answer(acquire_bare_quorum(), LeaseScript::taken());
+    s_.lease.withhold_acquires_from(kunci::detail::NodeSet::of(2));
+    while (s_.lease.wake_at() < granted_at_ + 1500ms) {
+        s_.now = s_.lease.wake_at();
+        ASSERT_TRUE(s_.idle());
+    }
+    EXPECT_NE(s_.answer(next(), LeaseScript::unreachable()), nullptr) << "the observer hears of that node";
 }
 
 TEST_F(EarlyClaim, does_not_hide_that_the_quorum_had_gone_before_it) {

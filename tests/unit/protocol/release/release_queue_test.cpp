@@ -38,10 +38,10 @@ Lease in_doubt(std::size_t nodes = 1) {
     return script.lease;
 }
 
-/// A lease on three nodes for a token that does not say which of them have its key.
-Lease of_foreign_token() {
+/// A lease on three nodes that releases a token. No node is `confirmed` if the token was rebuilt from its strings.
+Lease of_token(kunci::detail::NodeSet confirmed) {
     LeaseScript script{{.nodes = 3}};
-    script.lease.release_known(script.now, script.now + 1s, {.valid_until = script.now + 30s});
+    script.lease.release_known(script.now, script.now + 1s, {.key_on_nodes = {.confirmed = confirmed}});
     return script.lease;
 }
 
@@ -176,7 +176,8 @@ TEST(ReleaseQueueTest, is_urgent_until_each_release_has_had_an_answer) {
 
 TEST(ReleaseQueueTest, drops_the_excess_of_leases_whose_keys_on_silent_nodes_are_only_assumed) {
     Rig rig{3};
-    rig.add(of_foreign_token(), ReleaseQueue::most_for_silent_nodes + 7);
+    rig.add(of_token({}), ReleaseQueue::most_for_silent_nodes + 7);
+    rig.add(with_keys(3, 3), 5);  // these do not count
     rig.run_twice_without_first_node();
     const ReleaseQueue::Leases dropped = rig.queue.take_finished();
     EXPECT_EQ(dropped.size(), 7U);
@@ -189,11 +190,11 @@ TEST(ReleaseQueueTest, drops_no_lease_that_may_lock_others_out) {
     rig.add(with_keys(1, 1), ReleaseQueue::most_for_silent_nodes + 7);
     rig.run_twice_without_first_node();
     EXPECT_TRUE(rig.queue.take_finished().empty());
-    EXPECT_TRUE(rig.queue.backlogged_nodes().empty());
 }
 
 TEST(ReleaseQueueTest, drops_no_lease_that_a_silent_node_has_granted_or_may_still_grant) {
-    for (const Lease& lease : {with_keys(3, 3), in_doubt(3)}) {
+    for (const Lease& lease :
+         {with_keys(3, 3), in_doubt(3), of_token(with_keys(3, 3).key_on_nodes().confirmed)}) {
         Rig rig{3};
         rig.add(lease, ReleaseQueue::most_for_silent_nodes + 7);
         rig.run_twice_without_first_node();
@@ -201,18 +202,31 @@ TEST(ReleaseQueueTest, drops_no_lease_that_a_silent_node_has_granted_or_may_stil
     }
 }
 
-TEST(ReleaseQueueTest, calls_a_silent_node_backlogged_from_its_limit_until_its_first_reply) {
+TEST(ReleaseQueueTest, drops_the_excess_of_follow_ups_for_a_node_that_has_fallen_silent) {
+    Rig rig{3};
+    rig.add(in_doubt(3), ReleaseQueue::most_for_silent_nodes + 7);
+    for (auto sent = rig.batch(); !sent.empty(); sent = rig.batch()) {
+        for (const Request& request : sent) rig.answer(request, LeaseScript::integer(0));
+    }
+    rig.now += 1s;
+    rig.answer(rig.queue.next_request(rig.now).value(), LeaseScript::unreachable());
+    EXPECT_TRUE(rig.batch().empty());
+    EXPECT_EQ(rig.queue.take_finished().size(), 6U) << "the release that has failed is no follow-up any more";
+}
+
+TEST(ReleaseQueueTest, calls_a_node_backlogged_after_many_releases_and_a_stall_and_until_its_first_reply) {
     Rig rig{3};
     rig.add(in_doubt(3), ReleaseQueue::most_for_silent_nodes - 1);
     rig.run_without_first_node();
-    EXPECT_TRUE(rig.queue.backlogged_nodes().empty());
-    rig.add(in_doubt(3));
-    EXPECT_EQ(rig.queue.backlogged_nodes(), kunci::detail::NodeSet::of(0));
-    rig.add(in_doubt(3));  // so that the limit is still reached after one reply
+    const TimePoint stalled_at = rig.now + ReleaseQueue::shortest_stall;
+    EXPECT_TRUE(rig.queue.backlogged_nodes(stalled_at).empty());
+    rig.add(in_doubt(3), 2);  // so that the limit is still reached after one reply
     rig.run_without_first_node();
-    rig.now += 100ms;
+    EXPECT_TRUE(rig.queue.backlogged_nodes(stalled_at - 1ns).empty());
+    EXPECT_EQ(rig.queue.backlogged_nodes(stalled_at), kunci::detail::NodeSet::of(0));
+    rig.now = stalled_at;
     rig.answer(rig.batch().at(0), LeaseScript::integer(0));
-    EXPECT_TRUE(rig.queue.backlogged_nodes().empty());
+    EXPECT_TRUE(rig.queue.backlogged_nodes(rig.now).empty());
 }
 
 TEST(ReleaseQueueTest, calls_no_node_backlogged_once_its_keys_have_expired) {
@@ -222,20 +236,7 @@ TEST(ReleaseQueueTest, calls_no_node_backlogged_once_its_keys_have_expired) {
     rig.now += 1min;
     rig.run_without_first_node();
     EXPECT_EQ(rig.queue.take_finished().size(), ReleaseQueue::most_for_silent_nodes);
-    EXPECT_TRUE(rig.queue.backlogged_nodes().empty());
-}
-
-TEST(ReleaseQueueTest, calls_no_node_backlogged_if_the_others_are_no_quorum) {
-    Rig rig{3};
-    rig.add(with_keys(3, 3), ReleaseQueue::most_for_silent_nodes);
-    for (auto sent = rig.batch(); !sent.empty(); sent = rig.batch()) {
-        for (const Request& request : sent)
-            rig.answer(request, request.node < 2 ? LeaseScript::unreachable() : LeaseScript::integer(1));
-    }
-    EXPECT_TRUE(rig.queue.backlogged_nodes().empty());
-    rig.now += 100ms;
-    rig.run_without_first_node();
-    EXPECT_EQ(rig.queue.backlogged_nodes(), kunci::detail::NodeSet::of(0));
+    EXPECT_TRUE(rig.queue.backlogged_nodes(rig.now).empty());
 }
 
 /// The first node is silent, and has so long a backlog that its leases skip one pause.

@@ -26,6 +26,14 @@ class Exchange {
         deadline_ = deadline;
     }
 
+    /// Records a request that is not sent for now. Until it is, the node counts as unreachable.
+    void withhold(Verb verb, TimePoint now) {
+        KUNCI_ASSERT(!in_flight());
+        verb_ = verb;
+        sent_at_ = now;
+        verdict_ = {.answer = Verdict::Answer::failed, .code = Errc::unreachable};
+    }
+
     [[nodiscard]] bool in_flight() const { return awaited_ != 0; }
     [[nodiscard]] bool awaits(std::uint64_t id) const { return awaited_ == id; }
 

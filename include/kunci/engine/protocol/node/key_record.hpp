@@ -104,7 +104,9 @@ class KeyRecord {
     /// Adds this node's state to `key_on_nodes`, for code that continues the tenure without this record.
     void add_to(kunci::detail::KeyOnNodes& key_on_nodes, std::size_t node) const {
         if (!is(KeyState::ours)) key_on_nodes.absent.add(node);
-        if (may_revive()) key_on_nodes.in_doubt.add(node);
+        if (is(KeyState::ours) && !is_assumed_) key_on_nodes.confirmed.add(node);
+        // Where the key is absent, a doubt stands for an acquire. A refresh can make no key.
+        if (may_revive() && may_exist()) key_on_nodes.in_doubt.add(node);
         if (acquires_pending_ > (is(KeyState::ours) ? 0 : 1)) key_on_nodes.asked_again.add(node);
     }
     /// Rebuilds the record for a token that was acquired elsewhere.
@@ -113,7 +115,7 @@ class KeyRecord {
         const bool in_doubt = key_on_nodes.in_doubt.has(node);
         if (!key_on_nodes.absent.has(node)) {
             state_ = KeyState::ours;
-            is_assumed_ = !key_on_nodes.certain.has(node);
+            is_assumed_ = !key_on_nodes.confirmed.has(node);
             refresh_pending_ = in_doubt;
         } else if (in_doubt) {
             state_ = KeyState::unknown;

@@ -24,6 +24,7 @@ class SilentNodes {
 
     void note_request(NodeIndex node, TimePoint now) {
         if (behind_.has(node) && now >= end_of_pause(node)) silent_.add(node);
+        nodes_[node].unanswered_since = (std::min)(nodes_[node].unanswered_since, now);
         nodes_[node].asked_at = now;
         std::size_t& room = nodes_[node].room;
         if (room != 0) --room;
@@ -34,6 +35,7 @@ class SilentNodes {
     void return_room(NodeIndex node) { ++nodes_[node].room; }
     void note_answer(NodeIndex node, TimePoint now) {
         nodes_[node].answered_at = now;
+        nodes_[node].unanswered_since = (TimePoint::max)();
         nodes_[node].room = (std::max)(nodes_[node].room, most_without_answer);
         behind_.remove(node);
         silent_.remove(node);
@@ -45,6 +47,11 @@ class SilentNodes {
 
     /// Returns the silent nodes.
     [[nodiscard]] kunci::detail::NodeSet all() const { return silent_; }
+
+    /// Whether `node` is silent, and its first request since its last reply is at least `time` old.
+    [[nodiscard]] bool is_silent_for(NodeIndex node, Duration time, TimePoint now) const {
+        return silent_.has(node) && saturating_until(nodes_[node].unanswered_since, now) >= time;
+    }
 
     /// Returns the nodes that must get no request now.
     [[nodiscard]] kunci::detail::NodeSet paused(TimePoint now) const {
@@ -64,6 +71,7 @@ class SilentNodes {
     struct Node {
         TimePoint asked_at = (TimePoint::min)();
         TimePoint answered_at = (TimePoint::min)();
+        TimePoint unanswered_since = (TimePoint::max)();
         std::size_t room = most_without_answer;  // how many more requests may go without a reply
     };
 

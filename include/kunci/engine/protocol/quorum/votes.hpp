@@ -38,6 +38,16 @@ inline constexpr std::size_t most_nodes = kunci::detail::NodeSet::capacity - 1;
     return count_nodes(nodes, &LeaseNode::answered) == nodes.size();
 }
 
+/// Whether a quorum has voted, or still can, without the nodes `left_out`.
+[[nodiscard]] inline bool has_quorum_without(kunci::detail::NodeSet left_out, const LeaseNodes& nodes) {
+    std::size_t voters = 0;
+    for (std::size_t i = 0; i < nodes.size(); ++i) {
+        const bool has_failed = nodes[i].answered() && !nodes[i].exchange.is_definite();
+        if (!left_out.has(i) && !has_failed) ++voters;
+    }
+    return voters >= quorum_of(nodes.size());
+}
+
 /// Until when a quorum of nodes certainly holds our token: the quorum-th largest of the nodes' times.
 [[nodiscard]] inline TimePoint certain_until(const LeaseNodes& nodes, std::size_t quorum) {
     KUNCI_ASSERT(nodes.size() <= most_nodes);

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/jitter.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
@@ -65,6 +66,13 @@ class RefreshPlan {
         return is_regular;
     }
 
+    /// Puts off an early claim that is due but withheld. That has cost nothing, so it gets the short pause of a refusal.
+    void postpone_claim(LeaseNode& node, const LeaseTerms& terms, TimePoint now) const {
+        KUNCI_ASSERT(node.regular_due.has_value());
+        node.due = if_allowed(*std::exchange(node.regular_due, std::nullopt));
+        plan_extra(node, terms, now + growing_pause(node, terms, now));
+    }
+
     /// Whether the node's regular refresh could be due by now, with other jitter. It can then serve as a heartbeat.
     [[nodiscard]] static bool may_refresh_now(const LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
         const Duration interval = terms.refresh_interval();
@@ -118,9 +126,12 @@ class RefreshPlan {
     /// a rival's try, which soon goes. So the pause is a sixteenth of the time since the claims began. A node that fails gets
     /// the longest pause.
     [[nodiscard]] static Duration claim_pause(const LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
-        const Duration longest = heartbeat_interval(terms.ttl);
-        if (!node.exchange.is_definite()) return longest;
-        return std::clamp((now - node.claims_from) / 16, shortest_claim_pause, longest);
+        if (!node.exchange.is_definite()) return heartbeat_interval(terms.ttl);
+        return growing_pause(node, terms, now);
+    }
+    [[nodiscard]] static Duration growing_pause(const LeaseNode& node, const LeaseTerms& terms,
+                                                TimePoint now) {
+        return std::clamp((now - node.claims_from) / 16, shortest_claim_pause, heartbeat_interval(terms.ttl));
     }
 
     void plan_regular(LeaseNode& node, const LeaseTerms& terms, TimePoint now) {

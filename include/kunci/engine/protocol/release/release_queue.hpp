@@ -7,7 +7,6 @@
 #include <kunci/engine/protocol/client/send_window.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
-#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/quorum/silent_nodes.hpp>
@@ -42,6 +41,8 @@ class ReleaseQueue {
     /// Limits the memory that a silent node costs, because it can hang for a long time. See `backlogged_nodes` and
     /// `is_excess`.
     static constexpr std::size_t most_for_silent_nodes = 1000;
+    /// A far node looks silent between its replies, but not for so long.
+    static constexpr Duration shortest_stall = std::chrono::milliseconds{500};
     /// The leases that await a paused node are looked at when the pause ends. Of a longer backlog, only about so many
     /// are looked at for each pause or reply. The work would otherwise grow with the square of its length.
     static constexpr std::size_t most_per_pause = 2000;
@@ -128,16 +129,16 @@ class ReleaseQueue {
     /// Whether the work is worth keeping a process alive. Follow-ups are not, nor are keys that lock nobody out.
     [[nodiscard]] bool is_urgent() const { return is_stopping() || leases_.any_blocks_others(); }
 
-    /// Returns the silent nodes that must get no more acquires until they reply. A quorum goes on without them at full
-    /// speed, and each acquire would add a lease that cannot be dropped. If they are too many for that, none is
-    /// returned: the callers then wait for them, which slows the callers down.
-    [[nodiscard]] kunci::detail::NodeSet backlogged_nodes() const {
+    /// Returns the silent nodes that should get no more acquires until they reply. A quorum goes on without them at full
+    /// speed, and each acquire would add a lease that cannot be dropped.
+    [[nodiscard]] kunci::detail::NodeSet backlogged_nodes(TimePoint now) const {
         kunci::detail::NodeSet found;
         for (NodeIndex node = 0; node < nodes_; ++node) {
-            if (silent_.all().has(node) && leases_.unreleased_on(node) >= most_for_silent_nodes)
+            if (leases_.unreleased_on(node) >= most_for_silent_nodes &&
+                silent_.is_silent_for(node, shortest_stall, now))
                 found.add(node);
         }
-        return nodes_ - found.size() >= quorum_of(nodes_) ? found : kunci::detail::NodeSet{};
+        return found;
     }
 
     /// Drops all leases, so that their keys expire.
@@ -302,8 +303,8 @@ class ReleaseQueue {
     /// Whether to drop a lease whose release is only a precaution. Such leases are due together when a pause ends, so
     /// the oldest ones are dropped. A likely key is never given up: it locks all clients out once other nodes fail.
     [[nodiscard]] bool is_excess(const Entry& entry) const {
-        return leases_.size() > most_for_silent_nodes && entry.first.due != first &&
-               entry.second.remains_only_on(silent_.all()) && !entry.second.has_likely_key();
+        return leases_.precautions() > most_for_silent_nodes && entry.first.is_precaution &&
+               entry.first.due != first && entry.second.remains_only_on(silent_.all());
     }
 
     /// A reply ends the pause of its node, so the leases that await the end of that pause are due sooner.

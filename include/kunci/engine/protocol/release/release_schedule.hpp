@@ -32,6 +32,7 @@ class ReleaseSchedule {
         // What the lease said when it was last scheduled:
         bool only_follow_ups = false;
         bool blocks_others = false;
+        bool is_precaution = false;
         kunci::detail::NodeSet unreleased = {};
 
         friend bool operator<(const Position& a, const Position& b) {
@@ -45,6 +46,8 @@ class ReleaseSchedule {
     [[nodiscard]] bool empty() const { return leases_.empty(); }
     [[nodiscard]] std::size_t size() const { return leases_.size(); }
     [[nodiscard]] bool any_blocks_others() const { return blocking_ != 0; }
+    /// See `Lease::is_precaution`.
+    [[nodiscard]] std::size_t precautions() const { return precautions_; }
     /// How many leases may have a key on `node`, whose release it has yet to answer.
     [[nodiscard]] std::size_t unreleased_on(NodeIndex node) const { return unreleased_[node]; }
 
@@ -65,7 +68,7 @@ class ReleaseSchedule {
 
     void clear() noexcept {
         leases_.clear();
-        blocking_ = 0;
+        blocking_ = precautions_ = 0;
         unreleased_ = {};
     }
 
@@ -93,8 +96,9 @@ class ReleaseSchedule {
     [[nodiscard]] static Position before_follow_ups() { return {.number = 0, .only_follow_ups = true}; }
     [[nodiscard]] static Position position_of(const Entry& entry, TimePoint due) {
         const Lease& lease = entry.second;
-        return {entry.first.number, due, lease.only_follow_ups(), blocks_others(lease),
-                lease.unreleased_nodes()};
+        return {entry.first.number,      due,
+                lease.only_follow_ups(), blocks_others(lease),
+                lease.is_precaution(),   lease.unreleased_nodes()};
     }
 
     Entry& insert(Leases::node_type node, const Position& position) noexcept {
@@ -102,6 +106,7 @@ class ReleaseSchedule {
         // A precondition, but checked in each build: otherwise g++ 11 and 12 warn that `key()` may be null.
         if (node.empty()) std::abort();
         if (position.blocks_others) ++blocking_;
+        if (position.is_precaution) ++precautions_;
         for (NodeIndex index = 0; index < node.mapped().terms().nodes; ++index) {
             if (position.unreleased.has(index)) ++unreleased_[index];
         }
@@ -113,6 +118,7 @@ class ReleaseSchedule {
         const auto found = leases_.find(entry.first);
         KUNCI_ASSERT(found != leases_.end());
         if (entry.first.blocks_others) --blocking_;
+        if (entry.first.is_precaution) --precautions_;
         for (NodeIndex index = 0; index < entry.second.terms().nodes; ++index) {
             if (entry.first.unreleased.has(index)) --unreleased_[index];
         }
@@ -120,7 +126,8 @@ class ReleaseSchedule {
     }
 
     Leases leases_;
-    std::size_t blocking_ = 0;  // the number of positions with `blocks_others`
+    std::size_t blocking_ = 0;     // the number of positions with `blocks_others`
+    std::size_t precautions_ = 0;  // the same for `is_precaution`
     std::array<std::size_t, kunci::detail::NodeSet::capacity> unreleased_{};  // the same for `unreleased`
 };
 
