@@ -633,14 +633,16 @@ class BackloggedNode : public ::testing::Test {
     std::vector<Request> others_;
 };
 
-TEST_F(BackloggedNode, gets_no_command_of_a_lock_that_the_others_grant) {
+TEST_F(BackloggedNode, neither_counts_as_free_nor_is_owed_a_release_if_the_others_grant_the_lock) {
     ASSERT_EQ(others_.size(), 2U);
     for (const Request& each : others_) s_.answer(each, LeaseScript::ok());
     ASSERT_EQ(s_.lease.phase(), Phase::held);
     s_.lease.release(s_.now, s_.now + 1s, false);
     const auto releases = s_.requests();
-    EXPECT_EQ(releases.size(), 2U);
-    for (const Request& each : releases) s_.answer(each, LeaseScript::integer(1));
+    s_.answer(releases.at(1), LeaseScript::integer(1));
+    EXPECT_EQ(s_.lease.wake_at(), TimePoint::max()) << "one free node is no quorum";
+    s_.answer(releases.at(2), LeaseScript::integer(1));
+    s_.wait_for_stragglers();
     EXPECT_EQ(s_.lease.release_state(), Lease::Release::released);
     EXPECT_FALSE(s_.lease.owes_a_release(kunci::protocol::HolderIs::gone));
 }
@@ -656,16 +658,24 @@ TEST_F(BackloggedNode, is_not_asked_to_decide_a_split_vote) {
 TEST_F(BackloggedNode, is_asked_at_once_when_another_node_fails) {
     s_.answer(others_.at(0), LeaseScript::ok());
     s_.answer(others_.at(1), LeaseScript::unreachable());
-    s_.answer(s_.request(), LeaseScript::ok());
+    s_.answer(s_.request(), LeaseScript::claimed());
     EXPECT_EQ(s_.lease.phase(), Phase::held);
 }
 
-TEST_F(BackloggedNode, is_asked_after_a_quarter_of_the_time_when_another_node_hangs) {
+TEST_F(BackloggedNode, is_not_asked_for_a_slow_node_but_soon_after_its_backlog_has_ended) {
     s_.answer(others_.at(0), LeaseScript::ok());
-    ASSERT_EQ(s_.lease.wake_at(), s_.now + 250ms);
-    s_.now += 250ms;
-    s_.answer(s_.request(), LeaseScript::ok());
+    s_.now += 900ms;
+    EXPECT_TRUE(s_.idle());
+    s_.lease.withhold_acquires_from({});
+    ASSERT_EQ(s_.lease.wake_at(), s_.now + 10ms);
+    s_.now += 10ms;
+    s_.answer(s_.request(), LeaseScript::claimed());
     EXPECT_EQ(s_.lease.phase(), Phase::held);
+}
+
+TEST_F(BackloggedNode, keeps_no_try_waiting_beyond_its_deadline) {
+    s_.now += 1s;
+    EXPECT_EQ(s_.request().deadline, s_.now);
 }
 
 TEST(LeaseOnThreeNodes, withholds_nothing_if_the_nodes_without_a_backlog_are_no_quorum) {

@@ -33,6 +33,7 @@
 #include <kunci/time.hpp>
 
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -226,7 +227,7 @@ class Lease {
         const TimePoint due_until = phase_ == Phase::held ? vote().refreshes_due_until(now) : now;
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
             if (busy.has(i) || !nodes_[i].is_due(due_until)) continue;
-            if (!is_withheld(i)) return make_request(i, id.value_or(last_id_ + 1), now);
+            if (!is_withheld(i, now)) return make_request(i, id.value_or(last_id_ + 1), now);
             withhold(i, now);
         }
         return std::nullopt;
@@ -386,16 +387,20 @@ class Lease {
         return algo::any_of(nodes_, [&](const LeaseNode& node) { return is_left_to(holder, node); });
     }
 
-    /// Whether the release is only a precaution on each node: it was answered, or the key is not likely there.
-    [[nodiscard]] bool is_precaution() const {
-        return !algo::any_of(
-            nodes_, [](const LeaseNode& node) { return node.is_unreleased() && node.key.is_likely(); });
+    /// The nodes with work left, if that is only a precaution on each: the release was answered, or the key is not
+    /// likely there. Otherwise empty.
+    [[nodiscard]] kunci::detail::NodeSet nodes_of_precaution() const {
+        const auto is_needed = [](const LeaseNode& node) {
+            return node.is_unreleased() && node.key.is_likely();
+        };
+        return algo::any_of(nodes_, is_needed) ? kunci::detail::NodeSet{}
+                                               : nodes_that(&LeaseNode::has_remains);
     }
 
     /// Whether everything left is on `nodes`, and cannot lock other clients out.
     [[nodiscard]] bool remains_only_on(kunci::detail::NodeSet nodes) const {
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
-            if (!nodes.has(i) && !nodes_[i].is_clean() && nodes_[i].key.touched()) return false;
+            if (!nodes.has(i) && nodes_[i].has_remains()) return false;
         }
         return !may_lock_others_out();
     }
@@ -678,20 +683,23 @@ class Lease {
 
     // ---- nodes with a backlog ------------------------------------------------------------------------
 
-    /// Only an early claim is withheld, or the first request of a try that has a quorum of other nodes to ask.
-    [[nodiscard]] bool is_withheld(NodeIndex index) const {
-        if (!backlogged_.has(index) || !is_acquire(next_verb(index))) return false;
+    /// Only an acquire that would add to a backlog is withheld: an early claim, or that of a try which has a quorum of
+    /// other nodes to ask.
+    [[nodiscard]] bool is_withheld(NodeIndex index, TimePoint now) const {
         const LeaseNode& node = nodes_[index];
+        if (!backlogged_.has(index) || node.key.may_exist() || !is_acquire(next_verb(index))) return false;
         if (phase_ == Phase::held) return node.regular_due.has_value();
-        return node.due == (TimePoint::min)() && has_quorum_without(backlogged_, nodes_);
+        return now < try_.deadline && has_quorum_without(backlogged_, nodes_);
     }
 
-    /// Another node may hang by now, so a try withholds its acquire only for a part of its time.
+    /// A try soon checks again whether the backlog has ended, because another node may hang by now.
     [[gnu::cold]] void withhold(NodeIndex index, TimePoint now) {
+        constexpr Duration pause = std::chrono::milliseconds{10};
         LeaseNode& node = nodes_[index];
         if (phase_ == Phase::held) return refreshes_.postpone_claim(node, terms_, now);
         node.exchange.withhold(next_verb(index), now);
-        node.due = now + saturating_until(now, request_deadline(now)) / 4;
+        node.key.note_sent();  // or the release would count this node as free, though it can grant nothing
+        node.due = (std::min)(now + pause, try_.deadline);
     }
 
     /// Call when a node has failed in a try.

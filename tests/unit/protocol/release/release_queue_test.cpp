@@ -214,6 +214,20 @@ TEST(ReleaseQueueTest, drops_the_excess_of_follow_ups_for_a_node_that_has_fallen
     EXPECT_EQ(rig.queue.take_finished().size(), 6U) << "the release that has failed is no follow-up any more";
 }
 
+TEST(ReleaseQueueTest, drops_nothing_on_a_silent_node_for_the_follow_ups_of_another) {
+    Rig rig{3};
+    rig.add(in_doubt(3), ReleaseQueue::most_for_silent_nodes + 7);
+    for (auto sent = rig.batch(); !sent.empty(); sent = rig.batch()) {
+        for (const Request& request : sent) rig.answer(request, LeaseScript::integer(0));
+    }
+    rig.add(of_token({}));
+    for (int round = 0; round < 2; ++round, rig.now += 100ms) {
+        for (const Request& request : rig.batch())
+            rig.answer(request, request.node == 1 ? LeaseScript::unreachable() : LeaseScript::integer(0));
+    }
+    EXPECT_TRUE(rig.queue.take_finished().empty());
+}
+
 TEST(ReleaseQueueTest, calls_a_node_backlogged_after_many_releases_and_a_stall_and_until_its_first_reply) {
     Rig rig{3};
     rig.add(in_doubt(3), ReleaseQueue::most_for_silent_nodes - 1);

@@ -190,6 +190,8 @@ struct LeaseNode {
         return answered() && exchange.is_definite() && !key.may_exist() && !key.may_revive();
     }
 
+    [[nodiscard]] bool has_remains() const { return key.touched() && !is_clean(); }
+
     /// Raises the time until which the key is certainly ours. The server starts the TTL after we sent the
     /// request, so counting from before we sent it is safe.
     void extend(Duration validity) {

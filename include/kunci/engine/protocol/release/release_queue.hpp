@@ -303,8 +303,12 @@ class ReleaseQueue {
     /// Whether to drop a lease whose release is only a precaution. Such leases are due together when a pause ends, so
     /// the oldest ones are dropped. A likely key is never given up: it locks all clients out once other nodes fail.
     [[nodiscard]] bool is_excess(const Entry& entry) const {
-        return leases_.precautions() > most_for_silent_nodes && entry.first.is_precaution &&
-               entry.first.due != first && entry.second.remains_only_on(silent_.all());
+        if (entry.first.due == first || !entry.second.remains_only_on(silent_.all())) return false;
+        for (NodeIndex node = 0; node < nodes_; ++node) {
+            if (entry.first.precautions.has(node) && leases_.precautions_on(node) > most_for_silent_nodes)
+                return true;
+        }
+        return false;
     }
 
     /// A reply ends the pause of its node, so the leases that await the end of that pause are due sooner.

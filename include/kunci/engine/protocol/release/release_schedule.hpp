@@ -32,8 +32,8 @@ class ReleaseSchedule {
         // What the lease said when it was last scheduled:
         bool only_follow_ups = false;
         bool blocks_others = false;
-        bool is_precaution = false;
         kunci::detail::NodeSet unreleased = {};
+        kunci::detail::NodeSet precautions = {};
 
         friend bool operator<(const Position& a, const Position& b) {
             return std::tie(a.only_follow_ups, a.due, a.number) <
@@ -46,10 +46,10 @@ class ReleaseSchedule {
     [[nodiscard]] bool empty() const { return leases_.empty(); }
     [[nodiscard]] std::size_t size() const { return leases_.size(); }
     [[nodiscard]] bool any_blocks_others() const { return blocking_ != 0; }
-    /// See `Lease::is_precaution`.
-    [[nodiscard]] std::size_t precautions() const { return precautions_; }
     /// How many leases may have a key on `node`, whose release it has yet to answer.
     [[nodiscard]] std::size_t unreleased_on(NodeIndex node) const { return unreleased_[node]; }
+    /// See `Lease::nodes_of_precaution`.
+    [[nodiscard]] std::size_t precautions_on(NodeIndex node) const { return precautions_[node]; }
 
     /// Takes the first lease out of `from`.
     Entry& take(Leases& from, TimePoint due) noexcept {
@@ -68,8 +68,8 @@ class ReleaseSchedule {
 
     void clear() noexcept {
         leases_.clear();
-        blocking_ = precautions_ = 0;
-        unreleased_ = {};
+        blocking_ = 0;
+        unreleased_ = precautions_ = {};
     }
 
     /// Returns null if no lease is due at `now`. Follow-up releases go last, and not before `follow_ups_from`.
@@ -96,9 +96,9 @@ class ReleaseSchedule {
     [[nodiscard]] static Position before_follow_ups() { return {.number = 0, .only_follow_ups = true}; }
     [[nodiscard]] static Position position_of(const Entry& entry, TimePoint due) {
         const Lease& lease = entry.second;
-        return {entry.first.number,      due,
-                lease.only_follow_ups(), blocks_others(lease),
-                lease.is_precaution(),   lease.unreleased_nodes()};
+        return {entry.first.number,       due,
+                lease.only_follow_ups(),  blocks_others(lease),
+                lease.unreleased_nodes(), lease.nodes_of_precaution()};
     }
 
     Entry& insert(Leases::node_type node, const Position& position) noexcept {
@@ -106,9 +106,9 @@ class ReleaseSchedule {
         // A precondition, but checked in each build: otherwise g++ 11 and 12 warn that `key()` may be null.
         if (node.empty()) std::abort();
         if (position.blocks_others) ++blocking_;
-        if (position.is_precaution) ++precautions_;
         for (NodeIndex index = 0; index < node.mapped().terms().nodes; ++index) {
             if (position.unreleased.has(index)) ++unreleased_[index];
+            if (position.precautions.has(index)) ++precautions_[index];
         }
         node.key() = position;
         return *leases_.insert(leases_.end(), std::move(node));
@@ -118,17 +118,18 @@ class ReleaseSchedule {
         const auto found = leases_.find(entry.first);
         KUNCI_ASSERT(found != leases_.end());
         if (entry.first.blocks_others) --blocking_;
-        if (entry.first.is_precaution) --precautions_;
         for (NodeIndex index = 0; index < entry.second.terms().nodes; ++index) {
             if (entry.first.unreleased.has(index)) --unreleased_[index];
+            if (entry.first.precautions.has(index)) --precautions_[index];
         }
         return leases_.extract(found);
     }
 
     Leases leases_;
-    std::size_t blocking_ = 0;     // the number of positions with `blocks_others`
-    std::size_t precautions_ = 0;  // the same for `is_precaution`
-    std::array<std::size_t, kunci::detail::NodeSet::capacity> unreleased_{};  // the same for `unreleased`
+    std::size_t blocking_ = 0;  // the number of positions with `blocks_others`
+    // For each node, the number of positions that have it in the set of the same name.
+    std::array<std::size_t, kunci::detail::NodeSet::capacity> unreleased_{};
+    std::array<std::size_t, kunci::detail::NodeSet::capacity> precautions_{};
 };
 
 }  // namespace kunci::protocol
