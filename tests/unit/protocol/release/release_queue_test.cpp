@@ -65,6 +65,12 @@ struct Rig {
         const ReleaseQueue::Progress progress = queue.on_outcome(request.node, request.id, outcome, now);
         return progress.may_be_free ? &progress.lease->key() : nullptr;
     }
+    /// Sends all that is due. No release finds its key, so only follow-ups remain of the leases in doubt.
+    void run_finding_no_key() {
+        for (auto sent = batch(); !sent.empty(); sent = batch()) {
+            for (const Request& request : sent) answer(request, LeaseScript::integer(0));
+        }
+    }
     /// Sends all that is due while node 0 is down. Returns how many requests went to that node.
     std::size_t run_without_first_node() {
         std::size_t failed = 0;
@@ -205,9 +211,7 @@ TEST(ReleaseQueueTest, drops_no_lease_that_a_silent_node_has_granted_or_may_stil
 TEST(ReleaseQueueTest, drops_the_excess_of_follow_ups_for_a_node_that_has_fallen_silent) {
     Rig rig{3};
     rig.add(in_doubt(3), ReleaseQueue::most_for_silent_nodes + 7);
-    for (auto sent = rig.batch(); !sent.empty(); sent = rig.batch()) {
-        for (const Request& request : sent) rig.answer(request, LeaseScript::integer(0));
-    }
+    rig.run_finding_no_key();
     rig.now += 1s;
     rig.answer(rig.queue.next_request(rig.now).value(), LeaseScript::unreachable());
     EXPECT_TRUE(rig.batch().empty());
@@ -217,9 +221,7 @@ TEST(ReleaseQueueTest, drops_the_excess_of_follow_ups_for_a_node_that_has_fallen
 TEST(ReleaseQueueTest, drops_nothing_on_a_silent_node_for_the_follow_ups_of_another) {
     Rig rig{3};
     rig.add(in_doubt(3), ReleaseQueue::most_for_silent_nodes + 7);
-    for (auto sent = rig.batch(); !sent.empty(); sent = rig.batch()) {
-        for (const Request& request : sent) rig.answer(request, LeaseScript::integer(0));
-    }
+    rig.run_finding_no_key();
     rig.add(of_token({}));
     for (int round = 0; round < 2; ++round, rig.now += 100ms) {
         for (const Request& request : rig.batch())
