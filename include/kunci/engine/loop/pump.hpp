@@ -102,7 +102,10 @@ class LoopPump final : public tasks::Pump {
     using Calls = Commands::Calls;
 
     void send(protocol::Request&& request, TimePoint now) override {
-        submit({{request.node, now, request.deadline}, this, request.id, request.command.late_reply()},
+        submit({{request.node, now, request.deadline},
+                this,
+                request.id,
+                annotations_of(request.command).late_reply},
                request.command);
     }
 

@@ -16,7 +16,7 @@
 
 namespace kunci::protocol {
 
-/// Call with the outcome of each command. `late_reply` is `Command::late_reply()`, and may be null.
+/// Call with the outcome of each command. `late_reply` is its annotation, and may be null.
 inline void fill_late_reply(const std::shared_ptr<kunci::detail::LateReply>& late_reply,
                             const Outcome& outcome) noexcept {
     if (late_reply && outcome.has_reply()) late_reply->note(outcome.reply());
@@ -44,7 +44,7 @@ class LateReplies {
         if (!is_acquire(verb) || (replies_.empty() && key.acquire_pending())) return;
         auto reply = std::make_shared<LateReply>(&interpret);
         replies_.push_back(reply);
-        command.set_late_reply(std::move(reply));
+        kunci::detail::annotations_of(command).late_reply = std::move(reply);
     }
 
     /// Call with each outcome. A late grant is not enough: an earlier request may have overtaken that acquire. Only the

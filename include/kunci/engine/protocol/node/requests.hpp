@@ -150,7 +150,7 @@ class LockCommands {
         Command command = call(is_shared() ? scripts::shared_refresh : scripts::refresh, form);
         command.set_grant_test(&grants_refresh).add(in_ms(ttl));
         if (expected_end && !is_shared()) command.add(in_ms(*expected_end));
-        if (!has_one_ttl && !is_shared()) command.insist_on_script();
+        if (!has_one_ttl && !is_shared()) kunci::detail::annotations_of(command).needs_script = true;
         command.make_urgent();
         return command;
     }

@@ -53,8 +53,8 @@ namespace kunci::protocol {
     by_text.set_grant_test(command.grant_test()).add_key(arguments[3]);
     for (std::size_t i = 4; i < command.size(); ++i) by_text.add(arguments[i]);
     if (command.is_urgent()) by_text.make_urgent();
-    if (command.needs_script()) by_text.insist_on_script();
-    by_text.set_late_reply(command.late_reply());
+    kunci::detail::annotations_of(by_text) = kunci::detail::annotations_of(command);
+    kunci::detail::annotations_of(by_text).offered_digest = nullptr;
     return by_text;
 }
 
@@ -119,13 +119,14 @@ class OwnCommands {
 ///
 /// SET IFEQ and CAS would shorten a longer TTL, and a late copy could do so after the holder has counted on that
 /// TTL. They are safe while all commands of a tenure have one ttl: then each one moves the expiry forward.
-/// Any other refresh is marked by `Command::needs_script`.
+/// Any other refresh is marked by `CommandAnnotations::needs_script`.
 class Translation {
   public:
     /// A command that calls no script is sent as it is. `facts` must outlive this.
     Translation(const Command& original, ServerFacts& facts)
         : original_{original}, facts_{facts}, job_{job_of(original)} {
-        if (facts.knows_evalsha()) original_.offer_digest(digest_of_long_text(original));
+        if (facts.knows_evalsha())
+            kunci::detail::annotations_of(original_).offered_digest = digest_of_long_text(original);
         static_cast<void>(choose());
     }
 
@@ -149,9 +150,10 @@ class Translation {
             return means_ == Means::script || translate_reply(outcome);
         }
         const std::string& error = outcome.reply().text();
-        if (original_.offered_digest() != nullptr &&
+        if (kunci::detail::annotations_of(original_).offered_digest != nullptr &&
             (wants_script_text(error) || may_refuse_evalsha(error))) {
-            original_.offer_digest(nullptr);  // a proxy may have sent the text to another server
+            kunci::detail::annotations_of(original_).offered_digest =
+                nullptr;  // a proxy may have sent the text to another server
             return false;
         }
         if (means_ != Means::script && error.starts_with("ERR Key should be of string type")) {
@@ -178,7 +180,8 @@ class Translation {
         const std::string_view script = command[lua];
         if (scripts::release.is_named_by(script))
             return command.size() > ttl ? Job::release_later : Job::release;
-        if (scripts::refresh.is_named_by(script) && !command.needs_script()) return Job::refresh;
+        if (scripts::refresh.is_named_by(script) && !kunci::detail::annotations_of(command).needs_script)
+            return Job::refresh;
         return scripts::claim.is_named_by(script) ? Job::claim : Job::other;
     }
 
@@ -266,7 +269,7 @@ class Translation {
     }
 
     [[nodiscard]] const char* hint() const {
-        if (original_.needs_script())
+        if (kunci::detail::annotations_of(original_).needs_script)
             return " (without scripts, a refresh must repeat the ttl of the acquire that made this "
                    "LockToken)";
         if (scripts::shared_claim.is_named_by(original_[lua])) return " (shared locks need scripts)";

@@ -95,7 +95,8 @@ class Pipeline {
     void add(PendingCall& call) {
         KUNCI_ASSERT(!retired);
         KUNCI_ASSERT(call.pipeline() == nullptr);
-        call.command().offered_digest() == nullptr ? append(call.command(), &call) : append_script(call);
+        annotations_of(call.command()).offered_digest == nullptr ? append(call.command(), &call)
+                                                                 : append_script(call);
         note_risk(call.command());
         ++awaited_;
         ++last_batch_;
@@ -507,11 +508,12 @@ class Pipeline {
         const Command& by_text = call.command();
         for (std::size_t i = pending_.size(); i-- > answered_;) {
             const PendingCall* earlier = pending_[i].call;
-            if (earlier == nullptr || earlier->command().offered_digest() != by_text.offered_digest())
+            if (earlier == nullptr ||
+                annotations_of(earlier->command()).offered_digest != annotations_of(by_text).offered_digest)
                 continue;
             const auto arguments = by_text.arguments();
             Command by_digest{"EVALSHA"};  // without a `LateReply`, because the call goes on after a NOSCRIPT
-            by_digest.add(*by_text.offered_digest());
+            by_digest.add(*annotations_of(by_text).offered_digest);
             for (std::size_t each = 2; each < by_text.size(); ++each) by_digest.add(arguments[each]);
             return append(by_digest, &call);
         }
@@ -520,7 +522,7 @@ class Pipeline {
 
     void append(const Command& command, PendingCall* call) {
         const std::string_view wire = command.wire();
-        pending_.push_back({call, accepted_, command.late_reply()});
+        pending_.push_back({call, accepted_, annotations_of(command).late_reply});
         try {
             fresh_ += wire;
         } catch (const std::bad_alloc&) {
