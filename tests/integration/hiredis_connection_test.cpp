@@ -11,6 +11,7 @@
 #include "support/locks_on_redis.hpp"
 #include "support/monitor.hpp"
 #include "support/outcomes.hpp"
+#include "support/own_descriptors.hpp"
 #include "support/process_facts.hpp"
 #include "support/redis_server.hpp"
 #include "support/reserved_port.hpp"
@@ -65,18 +66,6 @@ std::string tcp_url(int port, const std::string& database = "0") {
 /// Of what never speaks TLS.
 std::string plain_url(int port, const std::string& database = "0") {
     return "redis://127.0.0.1:" + std::to_string(port) + "/" + database;
-}
-
-/// The sockets of this process that are connected to a port of 127.0.0.1.
-std::vector<int> sockets_to(int port) {
-    std::vector<int> found;
-    for (int fd = 0; fd < 1024; ++fd) {
-        sockaddr_in peer{};
-        socklen_t size = sizeof peer;
-        if (::getpeername(fd, reinterpret_cast<sockaddr*>(&peer), &size) != 0) continue;
-        if (peer.sin_family == AF_INET && ntohs(peer.sin_port) == port) found.push_back(fd);
-    }
-    return found;
 }
 
 /// Waits until a command to that port is under way: bytes have gone out and are not acknowledged yet.

@@ -6,6 +6,7 @@
 #include "support/kernel_sockets.hpp"
 #include "support/other_kernels.hpp"
 #include "support/outcomes.hpp"
+#include "support/own_descriptors.hpp"
 #include "support/process_facts.hpp"
 #include "support/scripted_server.hpp"
 
@@ -81,17 +82,10 @@ class LostPackets : public ::testing::Test {
 
     /// Whether the client's socket would be reset if its process ended now.
     [[nodiscard]] bool would_be_reset() const {
-        for (int fd = 0; fd < 1024; ++fd) {
-            sockaddr_in peer{};
-            socklen_t size = sizeof peer;
-            if (::getpeername(fd, reinterpret_cast<sockaddr*>(&peer), &size) != 0) continue;
-            if (peer.sin_family != AF_INET || ntohs(peer.sin_port) != port_) continue;
-            linger option{};
-            size = sizeof option;
-            return ::getsockopt(fd, SOL_SOCKET, SO_LINGER, &option, &size) == 0 && option.l_onoff != 0;
-        }
-        ADD_FAILURE() << "the client has no connection";
-        return false;
+        const int fd = sockets_to(port_).at(0);
+        linger option{};
+        socklen_t size = sizeof option;
+        return ::getsockopt(fd, SOL_SOCKET, SO_LINGER, &option, &size) == 0 && option.l_onoff != 0;
     }
 
     [[nodiscard]] static std::future<Outcome> start(HiredisConnection& connection, const std::string& name,

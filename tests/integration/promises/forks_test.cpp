@@ -1,10 +1,7 @@
 // A forked child does not inherit locks. It sends nothing for them, and keeps no connection of its parent's.
 #include "fixture.hpp"
+#include "support/own_descriptors.hpp"
 #include "support/process_facts.hpp"
-
-#include <arpa/inet.h>
-#include <netinet/in.h>
-#include <sys/socket.h>
 
 namespace kunci::test::promises::forks {
 
@@ -13,15 +10,7 @@ class ForkedChild : public OnEachForm {
     /// How many sockets of this process are connected to a relay.
     [[nodiscard]] std::size_t connections() const {
         std::size_t count = 0;
-        for (int fd = 0; fd < 1024; ++fd) {
-            sockaddr_in peer{};
-            socklen_t size = sizeof peer;
-            if (::getpeername(fd, reinterpret_cast<sockaddr*>(&peer), &size) != 0 ||
-                peer.sin_family != AF_INET)
-                continue;
-            servers_.each_relay(
-                [&](Relay& relay) { count += ntohs(peer.sin_port) == relay.port() ? 1U : 0U; });
-        }
+        servers_.each_relay([&](Relay& relay) { count += sockets_to(relay.port()).size(); });
         return count;
     }
 

@@ -1,4 +1,5 @@
 // What each system must give. These tests run with Linux's own calls, and again with the portable ones.
+#include <kunci/detail/os/descriptor.hpp>
 #include <kunci/detail/os/futex.hpp>
 #include <kunci/detail/os/poll.hpp>
 #include <kunci/detail/os/random.hpp>
@@ -9,6 +10,7 @@
 #include <kunci/detail/os/wiped_page.hpp>
 
 #include "support/child_process.hpp"
+#include "support/own_descriptors.hpp"
 #include "support/process_facts.hpp"
 #include "support/slack.hpp"
 
@@ -17,6 +19,7 @@
 
 #include <array>
 #include <chrono>
+#include <optional>
 #include <string>
 #include <thread>
 #include <vector>
@@ -247,6 +250,48 @@ TEST(OsTcp, times_no_reply_on_a_unix_socket) {
     const int fd = open_socket(AF_UNIX);
     EXPECT_FALSE(last_reply_took(fd, 1s));
     close_descriptor(fd);
+}
+
+TEST(OsDescriptor, leaves_closed_standard_streams_closed) {
+    const auto stay_closed = [] {
+        const test::StandardStreamsClosed streams;
+        WakeDescriptor wake;
+        const int fd = open_socket(AF_INET);
+        const bool has_worked = wake.fd() >= 0 && fd >= 0 && streams.still_are();
+        close_descriptor(fd);
+        return has_worked;
+    };
+    EXPECT_TRUE(stay_closed());
+}
+
+TEST(OsDescriptor, never_has_the_number_of_a_stream_that_another_thread_prints_to) {
+    int first_number = -1;
+    int error_of_print = 0;
+    {
+        const test::StandardStreamsClosed streams;
+        close_descriptor(open_own_descriptor([&] {
+            first_number = ::socket(AF_INET, SOCK_STREAM, 0);
+            error_of_print = ::write(STDOUT_FILENO, "!", 1) < 0 ? errno : 0;
+            return first_number;
+        }));
+    }
+    EXPECT_GE(first_number, lowest_own_descriptor);
+    EXPECT_EQ(error_of_print, EBADF);
+}
+
+TEST(OsDescriptor, moves_away_from_a_stream_that_another_thread_had_reserved) {
+    const auto has_moved = [] {
+        const test::StandardStreamsClosed streams;
+        std::optional<StandardStreamsReserved> by_other_thread{std::in_place};
+        const int fd = open_own_descriptor([&] {
+            by_other_thread.reset();
+            return ::socket(AF_INET, SOCK_STREAM, 0);
+        });
+        const bool has_worked = closes_on_exec(fd) && streams.still_are();
+        close_descriptor(fd);
+        return has_worked;
+    };
+    EXPECT_TRUE(has_moved());
 }
 
 }  // namespace

@@ -24,9 +24,10 @@ namespace kunci::detail::os {
 /// Like socket(2), for a stream. The socket is non-blocking, and close-on-exec.
 [[nodiscard]] inline int open_socket(int family) noexcept {
 #ifdef KUNCI_OS_LINUX_CALLS
-    return ::socket(family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    return open_own_descriptor(
+        [=] { return ::socket(family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0); });
 #else
-    const int fd = ::socket(family, SOCK_STREAM, 0);
+    const int fd = open_own_descriptor([=] { return ::socket(family, SOCK_STREAM, 0); });
     if (fd < 0) return fd;
     set_descriptor_flags(fd);
 #ifdef __APPLE__

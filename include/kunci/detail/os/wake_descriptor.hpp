@@ -52,7 +52,7 @@ class WakeDescriptor {
 #ifdef KUNCI_OS_LINUX_CALLS
 
 inline void WakeDescriptor::open() noexcept {
-    write_end_ = read_end_ = ::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    write_end_ = read_end_ = open_own_descriptor([] { return ::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK); });
 }
 
 // These are raw system calls, because the C library's write() and read() are cancellation points.
@@ -69,11 +69,13 @@ inline void WakeDescriptor::clear() const noexcept {
 #else
 
 inline void WakeDescriptor::open() noexcept {
+    const StandardStreamsReserved reserved;
     std::array<int, 2> ends{};
     if (::pipe(ends.data()) != 0) return;
     for (const int each : ends) set_descriptor_flags(each);
-    read_end_ = ends[0];
-    write_end_ = ends[1];
+    read_end_ = above_standard_streams(ends[0]);
+    write_end_ = above_standard_streams(ends[1]);
+    if (read_end_ < 0 || write_end_ < 0) close();
 }
 
 inline void WakeDescriptor::set() const noexcept {

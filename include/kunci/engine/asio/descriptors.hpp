@@ -2,6 +2,7 @@
 
 #include <kunci/connection/async_connection.hpp>
 #include <kunci/detail/at_fork.hpp>
+#include <kunci/detail/os/descriptor.hpp>
 #include <kunci/detail/os/wake_descriptor.hpp>
 #include <kunci/engine/asio/nodes.hpp>
 
@@ -86,7 +87,7 @@ class Descriptors {
 
     [[nodiscard]] Watched* add(const typename Net::Executor& executor, const Descriptor& original) {
         Watched& added = watched_.emplace_back(original.id, executor);
-        const int fd = ::fcntl(original.fd, F_DUPFD_CLOEXEC, 0);
+        const int fd = ::fcntl(original.fd, F_DUPFD_CLOEXEC, detail::os::lowest_own_descriptor);
         typename Net::ErrorCode error;
         if (fd >= 0) static_cast<void>(added.duplicate.assign(fd, error));
         if (fd >= 0 && !error) {

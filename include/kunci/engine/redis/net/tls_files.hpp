@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/adapters/hiredis/options.hpp>
+#include <kunci/detail/os/descriptor.hpp>
 #include <kunci/engine/redis/net/socket.hpp>
 
 #include <errno.h>
@@ -66,7 +67,9 @@ struct TlsFiles {
                                                int flags) {
     std::string contents;
     if (path.empty()) return contents;
-    const Socket file{::open(path.c_str(), O_RDONLY | O_CLOEXEC | flags)};  // Socket closes any descriptor
+    // Socket closes any descriptor.
+    const Socket file{
+        os::open_own_descriptor([&] { return ::open(path.c_str(), O_RDONLY | O_CLOEXEC | flags); })};
     if (file.fd() < 0) refuse_tls_option(option, path, error_text(errno));
     std::array<char, 4096> buffer;  // NOLINT: filled by read()
     while (true) {
