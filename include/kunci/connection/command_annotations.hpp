@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/connection/reply_kinds.hpp>
 #include <kunci/detail/late_reply.hpp>
 
 #include <memory>
@@ -16,6 +17,8 @@ struct CommandAnnotations {
     std::shared_ptr<LateReply> late_reply;
     /// No other command may stand in for this call of a script.
     bool needs_script = false;
+    /// Any other reply ends the connection, because it belongs to another command.
+    ReplyKinds replies;
 };
 
 }  // namespace kunci::detail

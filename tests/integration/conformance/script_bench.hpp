@@ -184,6 +184,7 @@ class ScriptBench final : testing::detail::Audience {
         testing::ModelRedis before = model_;
         Reply reply = compared(on_server(script.text, keys, arguments), words);
         compare_with_lua(before, script, keys, arguments, reply);
+        EXPECT_TRUE(script.replies.contains(reply.kind())) << to_text(reply);
         return reply;
     }
     /// REQUIRES: its name and its options are in lower case. The expiry of a SET is a PX.

@@ -1,6 +1,8 @@
 #pragma once
 
 #include <kunci/connection/command.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/connection/reply_kinds.hpp>
 #include <kunci/detail/assert.hpp>
 
 #include <algorithm>
@@ -21,8 +23,9 @@ namespace kunci::scripts {
 
 /// A Lua script and the SHA-1 digest under which the server caches it.
 struct Script {
-    constexpr Script(std::string_view lua, std::string_view digest, int key_count)
-        : text{lua}, sha1{digest}, keys{static_cast<char>('0' + key_count)} {
+    constexpr Script(std::string_view lua, std::string_view digest, int key_count,
+                     kunci::detail::ReplyKinds kinds)
+        : text{lua}, sha1{digest}, replies{kinds}, keys{static_cast<char>('0' + key_count)} {
         KUNCI_ASSERT(key_count >= 1 && key_count <= 9);
         char* at = by_digest.data();
         for (const std::string_view part :
@@ -34,8 +37,9 @@ struct Script {
 
     /// `lua`: the result of `joined`.
     template <std::size_t size>
-    constexpr Script(const std::array<char, size>& lua, std::string_view digest, int key_count)
-        : Script{std::string_view{lua.data(), size}, digest, key_count} {}
+    constexpr Script(const std::array<char, size>& lua, std::string_view digest, int key_count,
+                     kunci::detail::ReplyKinds kinds)
+        : Script{std::string_view{lua.data(), size}, digest, key_count, kinds} {}
 
     /// `argument`: the first one of EVAL or EVALSHA.
     [[nodiscard]] constexpr bool is_named_by(std::string_view argument) const {
@@ -44,6 +48,7 @@ struct Script {
 
     std::string_view text;
     std::string_view sha1;
+    kunci::detail::ReplyKinds replies;
     char keys;                         ///< The number of keys, as an ASCII digit.
     std::array<char, 67> by_digest{};  ///< The EVALSHA command up to the first key, in wire format.
 };
@@ -87,20 +92,21 @@ enum class Form { digest, text };
     return std::exchange(form, Form::text) == Form::digest;
 }
 
-/// Returns the start of a command that runs `script`. The caller adds the keys, then the other arguments.
-[[nodiscard]] inline Command call(const Script& script, Form form) {
-    if (form == Form::digest) {
-        return Command::formatted({script.by_digest.data(), script.by_digest.size()}, 3);
-    }
-    Command command{"EVAL"};
-    command.add(script.text).add({&script.keys, 1});
+/// Returns the start of a command that runs `script` on `key_count` keys. The caller adds the keys, then the other
+/// arguments.
+[[nodiscard]] inline Command call(const Script& script, Form form, int key_count) {
+    Command command =
+        kunci::detail::command_with_replies(form == Form::digest ? "EVALSHA" : "EVAL", script.replies);
+    command.add(form == Form::digest ? script.sha1 : script.text).add(key_count);
     return command;
 }
 
-/// The same for a script that can do without some of its keys.
-[[nodiscard]] inline Command call(const Script& script, Form form, int key_count) {
-    Command command{form == Form::digest ? "EVALSHA" : "EVAL"};
-    command.add(form == Form::digest ? script.sha1 : script.text).add(key_count);
+/// The same with the script's usual number of keys.
+[[nodiscard]] inline Command call(const Script& script, Form form) {
+    Command command = form == Form::digest
+                          ? Command::formatted({script.by_digest.data(), script.by_digest.size()}, 3)
+                          : call(script, form, script.keys - '0');
+    kunci::detail::annotations_of(command).replies = script.replies;
     return command;
 }
 

@@ -20,6 +20,8 @@ if type(info) ~= 'string' then return info.err:find("can't run") and '' or 0 end
 if not info:find('\nmaxmemory:[1-9]') then return '' end
 return info:match('\nmaxmemory_policy:([%w-]+)') or ''
 )lua",
-    "7f1e187eca26683d3e602b4941a3266fe1f6378a", 1};
+    "7f1e187eca26683d3e602b4941a3266fe1f6378a",
+    1,
+    {Reply::Kind::string, Reply::Kind::integer}};
 
 }  // namespace kunci::scripts

@@ -73,7 +73,8 @@ class OwnCommands {
     [[nodiscard]] Command remove(Means means) const {
         KUNCI_ASSERT(means != Means::script && means != Means::cas);
         if (means == Means::set_ifeq) return set_if_equal("released").add("PXAT").add(1);  // in 1970
-        Command command{means == Means::delex ? "DELEX" : means == Means::delifeq ? "DELIFEQ" : "CAD"};
+        const char* name = means == Means::delex ? "DELEX" : means == Means::delifeq ? "DELIFEQ" : "CAD";
+        Command command = kunci::detail::command_with_replies(name, {Reply::Kind::integer});
         command.add_key(key_);
         if (means == Means::delex) command.add("IFEQ");
         command.add(token_);
@@ -83,22 +84,30 @@ class OwnCommands {
     /// Sets value and TTL if the key holds the token. Unlike the scripts, it may shorten the TTL.
     [[nodiscard]] Command replace(Means means, std::string_view value, std::string_view ttl_in_ms) const {
         KUNCI_ASSERT(means == Means::set_ifeq || means == Means::cas);
-        Command command =
-            means == Means::cas ? Command{"CAS"}.add_key(key_).add(token_).add(value) : set_if_equal(value);
+        Command command = means == Means::cas
+                              ? kunci::detail::command_with_replies("CAS", {Reply::Kind::integer})
+                                    .add_key(key_)
+                                    .add(token_)
+                                    .add(value)
+                              : set_if_equal(value);
         command.add("PX").add(ttl_in_ms);
         return command;
     }
 
     /// Takes the key if it is free, and replies nil then. Otherwise it replies with the key's value.
     [[nodiscard]] Command take(std::string_view ttl_in_ms) const {
-        Command command{"SET"};
+        Command command = kunci::detail::command_with_replies("SET", {Reply::Kind::nil, Reply::Kind::string});
         command.set_grant_test([](const Reply& reply) { return reply.is(Reply::Kind::nil); });
         return command.add_key(key_).add(token_).add("NX").add("GET").add("PX").add(ttl_in_ms);
     }
 
   private:
     [[nodiscard]] Command set_if_equal(std::string_view value) const {
-        return Command{"SET"}.add_key(key_).add(value).add("IFEQ").add(token_);
+        return kunci::detail::command_with_replies("SET", {Reply::Kind::status, Reply::Kind::nil})
+            .add_key(key_)
+            .add(value)
+            .add("IFEQ")
+            .add(token_);
     }
 
     std::string_view key_;

@@ -52,7 +52,7 @@ class FencedCall {
     [[nodiscard]] Command command() const {
         if (pings_) return Command{"PING"};
         const scripts::Script& script = value_ ? scripts::fenced_set : scripts::fenced_get;
-        Command command = scripts::call({script.text, script.sha1, checks_lock_key_ ? 4 : 2}, form_);
+        Command command = scripts::call(script, form_, checks_lock_key_ ? 4 : 2);
         command.add_key(key_).add_key(kunci::detail::fenced_mark(key_).view());
         if (checks_lock_key_) {
             command.add_key(kunci::detail::fencing_counter(key_).view())

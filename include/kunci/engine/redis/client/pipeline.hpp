@@ -2,6 +2,7 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/connection/reply_kinds.hpp>
 #include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/late_reply.hpp>
@@ -9,6 +10,7 @@
 #include <kunci/detail/os/tcp.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
 #include <kunci/engine/redis/client/replica_wait.hpp>
+#include <kunci/engine/redis/client/reply_check.hpp>
 #include <kunci/engine/redis/connect/session.hpp>
 #include <kunci/engine/redis/net/idle_link.hpp>
 #include <kunci/engine/redis/net/socket.hpp>
@@ -363,6 +365,11 @@ class Pipeline {
         if (replies_.size() > in_flight() || (replies_.size() == in_flight() && session_->has_more())) {
             return end_now({"malformed reply: more than one", Errc::bad_reply});
         }
+        for (std::size_t i = 0; i < replies_.size(); ++i) {
+            // The replies before it may be shifted too, so none of them counts.
+            if (!can_be_reply(replies_[i], pending_[answered_ + i].replies)) [[unlikely]]
+                return end_now({"malformed reply: it cannot be that of its command", Errc::bad_reply});
+        }
         if (!is_broken()) return std::exchange(error_, std::nullopt);
         if (is_cut_) return end_now({"the server is no longer the master"});
         if (!error_) return SessionError{write_error_.empty() ? cut_short : write_error_};
@@ -384,6 +391,7 @@ class Pipeline {
         PendingCall* call;        // null if no caller waits for the reply
         std::uint64_t begins_at;  // the command's offset among all bytes ever added
         std::shared_ptr<LateReply> late_reply;
+        ReplyKinds replies;
     };
 
     /// A send buffer with a larger capacity is freed once it has been sent.
@@ -512,7 +520,8 @@ class Pipeline {
                 annotations_of(earlier->command()).offered_digest != annotations_of(by_text).offered_digest)
                 continue;
             const auto arguments = by_text.arguments();
-            Command by_digest{"EVALSHA"};  // without a `LateReply`, because the call goes on after a NOSCRIPT
+            // Without a `LateReply`, because the call goes on after a NOSCRIPT.
+            Command by_digest = command_with_replies("EVALSHA", annotations_of(by_text).replies);
             by_digest.add(*annotations_of(by_text).offered_digest);
             for (std::size_t each = 2; each < by_text.size(); ++each) by_digest.add(arguments[each]);
             return append(by_digest, &call);
@@ -522,7 +531,9 @@ class Pipeline {
 
     void append(const Command& command, PendingCall* call) {
         const std::string_view wire = command.wire();
-        pending_.push_back({call, accepted_, annotations_of(command).late_reply});
+        const CommandAnnotations& annotations = annotations_of(command);
+        KUNCI_ASSERT(annotations.replies.is_any() || is_checked_command(command.name()));
+        pending_.push_back({call, accepted_, annotations.late_reply, annotations.replies});
         try {
             fresh_ += wire;
         } catch (const std::bad_alloc&) {
