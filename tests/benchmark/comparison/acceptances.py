@@ -58,14 +58,10 @@ def parse_section(section: configparser.SectionProxy, version: str, upgrading: P
     return Acceptance(section.name, section["cases"].split(), figures, float(limit[1]), limit[2] == "%")
 
 
-def read_acceptances(path: Path, baseline_commit: str, upgrading: Path) -> list[Acceptance]:
+def read_acceptances(path: Path, version: str, upgrading: Path) -> list[Acceptance]:
     parser = configparser.ConfigParser(interpolation=None)
     try:
         parser.read_string(path.read_text(encoding="utf-8"), path.name)
-        commit = parser.get("baseline", "commit")
-        version = parser.get("baseline", "version")
     except configparser.Error as error:
         raise ListError(f"{path} is malformed: {error}") from error
-    if commit != baseline_commit:
-        raise ListError(f"{path} was made for the baseline {commit}; empty it, and name {baseline_commit} there")
-    return [parse_section(parser[title], version, upgrading) for title in parser.sections() if title != "baseline"]
+    return [parse_section(parser[title], version, upgrading) for title in parser.sections()]

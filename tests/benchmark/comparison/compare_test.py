@@ -28,13 +28,13 @@ class Fixture(unittest.TestCase):
     def setUp(self) -> None:
         folder = tempfile.TemporaryDirectory()
         self.addCleanup(folder.cleanup)
-        self.baseline = Path(folder.name, "workloads_abc1234")
+        self.baseline = Path(folder.name, "workloads_of_release")
         self.candidate = Path(folder.name, "workloads")
         self.accepted = Path(folder.name, "accepted.ini")
         self.upgrading = Path(folder.name, "upgrading.md")
-        self.accepted.write_text("[baseline]\nversion = 1.0\ncommit = abc1234\n")
-        self.upgrading.write_text("# Upgrading\n\n## From 1.0\n\n**A reader sends** 50 %\nmore requests. Plan for it.\n"
-                                  "\n## From 0.9\n\nA writer waits longer.\n")
+        self.accepted.touch()
+        self.upgrading.write_text("# Upgrading\n\n## From 2.0\n\n**A reader sends** 50 %\nmore requests. Plan for it.\n"
+                                  "\n## From 1.0\n\nA writer waits longer.\n")
         for program in (self.baseline, self.candidate):
             program.write_text(PROGRAM)
             program.chmod(0o700)
@@ -51,10 +51,10 @@ class Fixture(unittest.TestCase):
 
     def accept(self, **changed: str) -> None:
         lines = [f"{key} = {value}\n" for key, value in (ACCEPTANCE | changed).items()]
-        self.accepted.write_text("[baseline]\nversion = 1.0\ncommit = abc1234\n[safer readers]\n" + "".join(lines))
+        self.accepted.write_text("[safer readers]\n" + "".join(lines))
 
     def expect(self, exit_code: int, pattern: str, *options: str) -> None:
-        options = options or ("--accepted", str(self.accepted), "--upgrading", str(self.upgrading))
+        options = options or ("--accepted", str(self.accepted), "--release", "2.0", "--upgrading", str(self.upgrading))
         output = io.StringIO()
         with contextlib.redirect_stdout(output), contextlib.redirect_stderr(output):
             result = compare.main([str(self.baseline), str(self.candidate), *options])
@@ -163,15 +163,11 @@ class Acceptances(Fixture):
 
     def test_a_sentence_for_an_earlier_release_fails(self) -> None:
         self.accept(sentence="A writer waits longer.")
-        self.expect(2, "under '## From 1.0'")
+        self.expect(2, "under '## From 2.0'")
 
     def test_a_sentence_that_users_cannot_read_fails(self) -> None:
         self.accept(sentence="A reader sends 5 % more requests.")
         self.expect(2, "is not in .*upgrading.md")
-
-    def test_a_list_for_another_release_fails(self) -> None:
-        self.accepted.write_text("[baseline]\nversion = 1.0\ncommit = 0000000\n")
-        self.expect(2, "was made for the baseline 0000000")
 
     def test_a_malformed_acceptance_fails(self) -> None:
         for key, value, message in [("reason", "", "exactly these keys"), ("case", "*", "exactly these keys"),
@@ -182,9 +178,8 @@ class Acceptances(Fixture):
                 self.expect(2, message)
 
     def test_a_malformed_or_missing_list_fails(self) -> None:
-        for text in ("", "commit = abc1234"):
-            self.accepted.write_text(text)
-            self.expect(2, "is malformed")
+        self.accepted.write_text("up_to = 5 %")
+        self.expect(2, "is malformed")
         self.accepted.unlink()
         self.expect(2, "No such file")
 

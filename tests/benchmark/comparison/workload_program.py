@@ -49,11 +49,6 @@ class Program:
     path: Path
     simulation_offset: int = 0
 
-    @property
-    def commit(self) -> str:
-        """Of a release's program, whose name ends in it."""
-        return self.path.name.rpartition("_")[2]
-
     def cases(self) -> list[str]:
         return self.output_of([str(self.path.absolute()), "--list"])
 
@@ -70,7 +65,7 @@ class Program:
 
     def output_of(self, command: list[str]) -> list[str]:
         if not self.path.is_file():
-            raise ProgramError(f"{self.path} is not built; that of a release needs a clone with the whole history")
+            raise ProgramError(f"{self.path} is not built; that of the release needs a clone with the whole history")
         result = subprocess.run(command, capture_output=True, text=True, check=False)
         if result.returncode != 0:
             raise ProgramError(f"{shlex.join(command)} has ended with {result.returncode}: {result.stderr.strip()}")

@@ -6,10 +6,5 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")  # no other compiler builds a release
     kunci_discover(kunci_beside_release_tests released released)
 endif()
 
-set(actor kunci_actor_${KUNCI_LAST_RELEASE})
-kunci_add_program_of_release(${actor} ${KUNCI_LAST_RELEASE} support/actor.cpp)
-if(TARGET ${actor})
-    kunci_needs(kunci_beside_release_tests KUNCI_ACTOR ${actor})
-else()  # the tests then fail, and name this file
-    target_compile_definitions(kunci_beside_release_tests PRIVATE KUNCI_ACTOR="needs-the-whole-git-history")
-endif()
+kunci_add_program_of_release(kunci_actor_of_release support/actor.cpp)
+kunci_needs_release(kunci_beside_release_tests KUNCI_ACTOR kunci_actor_of_release)

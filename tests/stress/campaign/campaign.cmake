@@ -60,7 +60,16 @@ foreach(class IN LISTS quorum_classes)
     set_tests_properties(campaign.${class}-on-five-servers PROPERTIES RESOURCE_LOCK crowd)
 endforeach()
 
-# One build is enough: the release is the same in all of them.
-if(NOT KUNCI_SANITIZE AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-    include(${CMAKE_CURRENT_LIST_DIR}/releases.cmake)
+# Processes of the last release and of the tree are members of one group under all faults, hand a lock to each other, and
+# leave gaps for each other.
+if(NOT KUNCI_SANITIZE AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")  # no other build has the release
+    kunci_suite_needs(released kunci_campaign)
+    kunci_add_program_of_release(kunci_campaign_worker_of_release stress/campaign/released_worker.cpp)
+    if(TARGET kunci_campaign_worker_of_release)
+        kunci_suite_needs(released kunci_campaign_worker_of_release)
+    endif()
+    foreach(class kinds-everything waiters unequal)
+        add_campaign(${class}-with-the-release --last-release --class ${class} --seconds 10)
+        set_tests_properties(campaign.${class}-with-the-release PROPERTIES LABELS released)
+    endforeach()
 endif()

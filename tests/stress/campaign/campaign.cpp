@@ -19,7 +19,6 @@
 #include <exception>
 #include <filesystem>
 #include <iostream>
-#include <optional>
 #include <set>
 #include <span>
 #include <stdexcept>
@@ -32,7 +31,7 @@ namespace kunci::campaign {
 namespace {
 
 constexpr std::string_view usage =
-    R"(usage: kunci_campaign [--class NAME]... [--servers N] [--seconds N] [--seed S] [--release COMMIT]
+    R"(usage: kunci_campaign [--class NAME]... [--servers N] [--seconds N] [--seed S] [--last-release]
                       [--acknowledged-by N] [--markdown]
 
 Runs a campaign for each class of faults that is named (or for all of them), N seconds each (20), with the
@@ -45,9 +44,8 @@ A run that has seen too little to prove anything is followed by one that is twic
 rules. If none has proved anything after four minutes, the campaign fails. If only time limits were broken, and stalls
 of the machine can explain that, the exit code is 75. ctest then runs the campaign again.
 
-With --release and the commit of a release from 27c95ef on, every second process runs that release of kunci instead of
-this tree. That needs the target kunci_campaign_worker_COMMIT, built with g++ and without a sanitizer, in a clone that
-has the history. --last-release means --release 4c91b89.
+With --last-release, every second process runs the last release of kunci instead of this tree. That needs the target
+kunci_campaign_worker_of_release, built with g++ and without a sanitizer, in a clone that has the history.
 
 The class failover has a master, two replicas and three sentinels. With --acknowledged-by 1, its locks count only
 once a replica has them. The class cluster has three masters with a replica each. It runs until each kind of
@@ -57,10 +55,10 @@ The class neighbours runs a second installation with the same names beside the f
 of killed ones for a while. With an odd seed both have sentinels, and with an even seed both are clusters.
 
 In the class unequal, four processes keep the queues from emptying, and seven ask in other ways. Each must be served
-within 10 s, and the one on a slow link within 19 s. With --release, only the one with a plain wait runs the release.
+within 10 s, and the one on a slow link within 19 s. Only the one with a plain wait can run the release.
 
 The classes kinds and kinds-everything mix writers, readers, semaphores, lock_delay and lock_all on the same keys.
-Several servers take no semaphores. The processes of 27c95ef and c5b4313 are writers.
+Several servers take no semaphores.
 )";
 
 struct Settings {
@@ -69,7 +67,7 @@ struct Settings {
     std::uint64_t seed = 1;
     std::size_t servers = 1;
     int acknowledged_by = 0;
-    std::optional<std::string> release;
+    bool with_release = false;
     bool markdown = false;
 };
 
@@ -80,12 +78,8 @@ std::string_view obstacle_to(const FaultClass& faults, const Settings& settings)
     if (scale.sentinels && settings.servers > 1) return "has one master";
     if (scale.cluster && settings.servers > 1) return "has one cluster";
     if (scale.unequal && settings.servers > 1) return "has one server";
-    if (scale.neighbours && (settings.release == "27c95ef" || settings.release == "c5b4313"))
-        return "needs a client that can tell installations apart";
-    if ((scale.sentinels || scale.cluster) && settings.release == "27c95ef")
-        return "needs a kind of URL that this release lacks";
     if (!scale.sentinels && settings.acknowledged_by > 0) return "does not take --acknowledged-by";
-    if (settings.release && scale.processes == 1) return "has one process, so it cannot mix versions";
+    if (settings.with_release && scale.processes == 1) return "has one process, so it cannot mix versions";
     return {};
 }
 
@@ -112,10 +106,8 @@ Settings parse(const std::vector<std::string>& arguments) {
             settings.servers = test::number_of(value());
         } else if (arguments[i] == "--acknowledged-by") {
             settings.acknowledged_by = static_cast<int>(test::number_of(value()));
-        } else if (arguments[i] == "--release") {
-            settings.release = value();
         } else if (arguments[i] == "--last-release") {
-            settings.release = "4c91b89";
+            settings.with_release = true;
         } else if (arguments[i] == "--markdown") {
             settings.markdown = true;
         } else {
@@ -171,7 +163,7 @@ void judge_second_rounds(const Settings& settings, const FaultClass& faults, con
 /// What a run has not put to the test.
 using Gaps = std::vector<std::string>;
 
-/// With a release: the run proves nothing about the two versions unless locks went back and forth between them.
+/// With the release: the run proves nothing about the two versions unless locks went back and forth between them.
 void judge_handovers(const Settings& settings, const FaultClass& faults, const Handovers& handovers,
                      Gaps& gaps) {
     const std::string what = "locks went " + std::to_string(handovers.to_release) +
@@ -233,8 +225,7 @@ void judge_visits(const Settings& settings, const FaultClass& faults, const Hist
 
 /// With unequal clients: tells how one regular and each guest have fared.
 void judge_service(const Settings& settings, const FaultClass& faults, const History& history, Gaps& gaps) {
-    for (const std::string& each : untested_in_service(history, settings.release != "27c95ef"))
-        gaps.push_back(each);
+    for (const std::string& each : untested_in_service(history)) gaps.push_back(each);
     if (settings.markdown) return;
     for (int process = regulars - 1; process < faults.scale.processes; ++process) {
         const Part& part = part_of(process);
@@ -316,15 +307,14 @@ std::string command_of(const Settings& settings, const FaultClass& faults) {
            " --seed " + std::to_string(settings.seed) +
            (settings.acknowledged_by > 0 ? " --acknowledged-by " + std::to_string(settings.acknowledged_by)
                                          : "") +
-           (settings.release ? " --release " + *settings.release : "");
+           (settings.with_release ? " --last-release" : "");
 }
 
-/// The program that is a worker of that release.
-std::string worker_of(const std::string& release) {
-    std::string program = test::built_file("kunci_campaign_worker_" + release);
+std::string worker_of_release() {
+    std::string program = test::built_file("kunci_campaign_worker_of_release");
     if (std::filesystem::exists(program)) return program;
-    throw std::invalid_argument("no worker of the release '" + release +
-                                "' is built. A tarball or a shallow clone lacks its headers; see --help");
+    throw std::invalid_argument(
+        "no worker of the release is built. A tarball or a shallow clone lacks its sources; see --help");
 }
 
 /// From the best to the worst.
@@ -335,7 +325,7 @@ Verdict run(const Settings& settings, const FaultClass& faults, const std::strin
     scale.servers = settings.servers;
     scale.acknowledged_by = settings.acknowledged_by;
     const TimePoint begun = SteadyClock::now();
-    World world{{program, settings.release ? worker_of(*settings.release) : ""}, scale, settings.seed};
+    World world{{program, settings.with_release ? worker_of_release() : ""}, scale, settings.seed};
     auto injected = disturb(world, faults, settings.time, settings.seed);
     world.settle();
     History history = world.history();
@@ -360,7 +350,7 @@ Verdict run(const Settings& settings, const FaultClass& faults, const std::strin
     if (scale.neighbours) judge_visits(settings, faults, history, gaps);
     if (scale.unequal) judge_service(settings, faults, history, gaps);
     if (scale.mixes_kinds) judge_kinds(settings, faults, history, gaps);
-    if (settings.release) {
+    if (settings.with_release) {
         judge_handovers(settings, faults, handovers_of(history.tenures, world.released()), gaps);
     }
     print(settings, faults, history, world.log(), violations.size());

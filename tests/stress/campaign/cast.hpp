@@ -17,7 +17,7 @@ enum class ClientKind {
     waits_briefly,
     two_keys,
     slow_link,
-    any_release
+    waits_plainly
 };
 
 /// What one process does.
@@ -30,8 +30,8 @@ struct Part {
 inline constexpr int regulars = 4;
 inline constexpr int locks_of_cast = 4;
 
-/// By process. The last two have locks of their own: a turn over the slow link takes seconds, and a waiter of
-/// c5b4313 ends the gaps on which other guests depend.
+/// By process. The last two have locks of their own: a turn over the slow link takes seconds, and the share of the plain
+/// wait is compared with that of a regular.
 inline constexpr std::array cast{
     Part{},
     Part{},
@@ -43,7 +43,7 @@ inline constexpr std::array cast{
     Part{ClientKind::waits_briefly, "short waits", 1},
     Part{ClientKind::two_keys, "two keys", 0},
     Part{ClientKind::slow_link, "a slow link", 2},
-    Part{ClientKind::any_release, "a plain wait", 3},
+    Part{ClientKind::waits_plainly, "a plain wait", 3},
 };
 
 [[nodiscard]] inline const Part& part_of(int process) {

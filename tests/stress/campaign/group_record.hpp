@@ -24,7 +24,7 @@ class GroupReader {
     explicit GroupReader(ServerRecord& record) : record_{record} {}
 
     /// ZADD key end member start @member, and any limit, for a member; ZADD key XX end member, for a refresh;
-    /// ZADD key score name, for a writer intent, a fencing token, or a limit of 0.3.0.
+    /// ZADD key score name, for a writer intent or a fencing token.
     void add(const std::vector<std::string>& write) {
         const std::string& key = write.at(1);
         if (write.size() == 5) return extend(key, write[4], number_in(write[3]));
@@ -33,7 +33,7 @@ class GroupReader {
         if (write.size() != 4) return odd("an unexpected ZADD", key);
         Group& group = groups_[key];
         group.has_intent |= write[3] == writer_intent;
-        if (write[3].starts_with('#') || write[3] == writer_intent) return;
+        if (write[3] == writer_intent) return;
         if (std::exchange(group.has_number, true)) odd("a second fencing token in a group", key);
     }
 

@@ -1,4 +1,4 @@
-// The campaign's worker, compiled with the headers of a release. `kunci_campaign --release` starts it.
+// The campaign's worker, compiled with the last release. `kunci_campaign --last-release` starts it.
 #include "worker_arguments.hpp"
 
 #include <exception>
@@ -9,7 +9,7 @@
 int main(int argc, char** argv) {
     try {
         if (argc < 13 || std::string_view{argv[1]} != "--worker") {
-            throw std::invalid_argument("only kunci_campaign --release starts this program");
+            throw std::invalid_argument("only kunci_campaign --last-release starts this program");
         }
         kunci::campaign::work({argv + 2, argv + argc});
     } catch (const std::exception& e) {

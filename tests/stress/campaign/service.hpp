@@ -61,15 +61,13 @@ struct Service {
 }
 
 /// A short run on a slow machine cannot break the limit. So it proves nothing unless each has had some turns.
-/// `release_queues`: whether the guest that may run a release takes a place in the queue.
-[[nodiscard]] inline std::vector<std::string> untested_in_service(const History& history,
-                                                                  bool release_queues) {
+[[nodiscard]] inline std::vector<std::string> untested_in_service(const History& history) {
     std::vector<std::string> untested;
     for (int process = 0; process < static_cast<int>(cast.size()); ++process) {
         const Part& part = part_of(process);
         std::size_t fewest = part.client_kind == ClientKind::slow_link ? 1 : 4;
         // The gaps alone would give it a tenth of a regular's turns.
-        if (part.client_kind == ClientKind::any_release && release_queues)
+        if (part.client_kind == ClientKind::waits_plainly)
             fewest = std::max(fewest, service_of(history, 0, part.lock).turns / 4);
         const std::size_t turns = service_of(history, process, part.lock).turns;
         if (turns < fewest)

@@ -245,7 +245,7 @@ class World {
     void start_worker(std::size_t seat) {
         const int number = next_number_++;
         const bool is_for_release =
-            scale_.unequal ? part_of(number).client_kind == ClientKind::any_release : seat % 2 == 1;
+            scale_.unequal ? part_of(number).client_kind == ClientKind::waits_plainly : seat % 2 == 1;
         const bool is_released = is_for_release && !programs_.release.empty();
         if (is_released) released_.insert(number);
         std::vector<std::string> arguments{is_released ? programs_.release : programs_.tree,

@@ -906,12 +906,11 @@ TEST(CampaignChecker, takes_no_run_for_a_proof_in_which_a_client_had_hardly_a_tu
     for (int process = 0; process < static_cast<int>(cast.size()); ++process)
         history.waits.insert(history.waits.end(), 4, {process, part_of(process).lock, 0, ms, true});
     using Lines = std::vector<std::string>;
-    EXPECT_EQ(untested_in_service(history, true), Lines{});
+    EXPECT_EQ(untested_in_service(history), Lines{});
     history.waits.insert(history.waits.begin(), 40, {0, cast.back().lock, 0, ms, true});
-    EXPECT_EQ(untested_in_service(history, true), Lines{"a plain wait: only 4 turns"});
-    EXPECT_EQ(untested_in_service(history, false), Lines{});
+    EXPECT_EQ(untested_in_service(history), Lines{"a plain wait: only 4 turns"});
     history.waits.back().served = false;
-    EXPECT_EQ(untested_in_service(history, false), Lines{"a plain wait: only 3 turns"});
+    EXPECT_EQ(untested_in_service(history), Lines{"a plain wait: only 3 turns"});
 }
 
 // ---- the server's record ----

@@ -61,7 +61,10 @@ inline void perform(Run& run, const Call& call) {
     assert(!call.keys.empty());
     LockOperations& locks = *run.clients.at(call.client);
     const auto hold = [&](const auto& try_lock) {
-        auto guard = lock_with_retries(run, try_lock);
+        auto guard = lock_with_retries(run, [&](std::error_code& error) {
+            if (run.has_planted_cost) static_cast<void>(locks.holders(call.keys.front(), error));
+            return try_lock(error);
+        });
         const Recorder::Holder holder{run.recorder, guard, call.keys, call.options};
         run.sleep(call.hold_time);
         release(run, guard);

@@ -1,5 +1,5 @@
-// Measures ordinary workloads. It is built against the tree and against releases, so it may use only the public API that
-// all of them have.
+// Measures ordinary workloads. It is built against the tree and against the last release, so it may use only the public
+// API that both have.
 #include "cases.hpp"
 #include "measure.hpp"
 #include "support/number_of.hpp"
@@ -17,16 +17,18 @@ namespace {
 using namespace kunci::comparison;
 
 constexpr const char* usage = R"(usage: kunci_workloads --list
-       kunci_workloads CASE [--trace] [--simulation-offset N] SEED...
+       kunci_workloads CASE [--trace] [--simulation-offset N] [--planted-cost] SEED...
 
 Lists the cases, or prints a row of figures for each seed of one case. --trace also prints each event of the simulation.
 --simulation-offset adds N to the seed of the simulation, and leaves the workload as it is.
+--planted-cost adds a needless request to each call, which the comparison must find.
 )";
 
 struct Settings {
     std::string case_name;
     std::vector<std::uint64_t> seeds = {};
     std::uint64_t simulation_offset = 0;
+    bool has_planted_cost = false;
     std::ostream* trace = nullptr;
 };
 
@@ -36,6 +38,8 @@ Settings parse(const std::vector<std::string>& arguments) {
     for (std::size_t i = 1; i < arguments.size(); ++i) {
         if (arguments[i] == "--trace") {
             settings.trace = &std::cout;
+        } else if (arguments[i] == "--planted-cost") {
+            settings.has_planted_cost = true;
         } else if (arguments[i] == "--simulation-offset") {
             if (++i == arguments.size()) throw std::invalid_argument("--simulation-offset needs a number");
             settings.simulation_offset = kunci::test::number_of(arguments[i]);
@@ -52,8 +56,8 @@ void print_rows(const Settings& settings) {
     const auto found = cases.find(settings.case_name);
     if (found == cases.end()) throw std::invalid_argument("there is no case " + settings.case_name);
     for (const std::uint64_t seed : settings.seeds) {
-        const Figures figures =
-            measure(found->second, {seed, seed + settings.simulation_offset}, settings.trace);
+        const Figures figures = measure(found->second, {seed, seed + settings.simulation_offset},
+                                        settings.has_planted_cost, settings.trace);
         std::cout << "seed=" << seed;
         for (const auto& [name, value] : figures) std::cout << ' ' << name << '=' << value;
         std::cout << std::endl;  // so that a crash shows which seeds had passed
@@ -64,7 +68,7 @@ void print_rows(const Settings& settings) {
 
 int main(int argc, char** argv) try {
     const std::vector<std::string> arguments{argv + 1, argv + argc};
-    if (arguments.size() == 1 && arguments.front() == "--list") {
+    if (!arguments.empty() && arguments.front() == "--list") {
         for (const auto& each : all_cases()) std::cout << each.first << '\n';
     } else {
         print_rows(parse(arguments));

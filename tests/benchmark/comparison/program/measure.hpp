@@ -91,14 +91,16 @@ struct Seeds {
 };
 
 /// `trace` may be null. Throws if a thread throws, hangs or spins.
-[[nodiscard]] inline Figures measure(const Case& measured, Seeds seeds, std::ostream* trace) {
+[[nodiscard]] inline Figures measure(const Case& measured, Seeds seeds, bool has_planted_cost,
+                                     std::ostream* trace) {
     const bool is_real = measured.conditions.mode == Mode::real_redis;
     testing::Simulation simulation{world_of(measured), seeds.simulation, trace};
     // Most cases get few seeds. Together they still see each server far away, and many timings of the faults.
     Random of_case{seeds.workload, name_of(measured.workload, measured.conditions)};
     Run run{simulation, measured.conditions, Random{seeds.workload},
-            of_case.below(measured.conditions.servers)};
-    run.delay_commands(run.far_server, Duration::zero());
+            of_case.below(measured.conditions.servers), has_planted_cost};
+    for (std::size_t client = 0; client < measured.workload.clients; ++client)
+        run.slow_down(client, Duration::zero());
     Figures costs;
     simulation.client(0).start([&] {
         costs = is_real ? perform_on_real_servers(run, measured.workload)

@@ -11,7 +11,6 @@
 #include <chrono>
 #include <cstddef>
 #include <functional>
-#include <map>
 #include <vector>
 
 namespace kunci::comparison {
@@ -22,7 +21,7 @@ struct Run {
     Conditions conditions;
     Random random;
     std::size_t far_server;  ///< Counts only with `Conditions::far_round_trip`.
-    std::map<std::size_t, Duration> lag_of_client = {};
+    bool has_planted_cost;   ///< Each call first asks who holds its lock.
     std::vector<LockOperations*> clients = {};
     Recorder recorder{simulation.client(0)};
 
@@ -34,19 +33,12 @@ struct Run {
     }
     void sleep_until(Duration time) { sleep(time - now()); }
 
-    /// Delays the commands to `server` by `span`, beyond what its distance takes.
-    void delay_commands(std::size_t server, Duration span) {
-        if (conditions.far_round_trip && server == far_server)
-            span += *conditions.far_round_trip - conditions.round_trip;
-        for (std::size_t client = 0; client < simulation.world().clients; ++client)
-            simulation.delay(client, server, span + lag_of_client[client]);
-    }
-
-    /// Delays each command of `client` by `lag`, from now on.
+    /// Delays each command of `client` by `lag` from now on, beyond what the distance of its server takes.
     void slow_down(std::size_t client, Duration lag) {
-        lag_of_client[client] = lag;
+        const Duration further =
+            conditions.far_round_trip.value_or(conditions.round_trip) - conditions.round_trip;
         for (std::size_t server = 0; server < conditions.servers; ++server)
-            delay_commands(server, Duration::zero());
+            simulation.delay(client, server, server == far_server ? lag + further : lag);
     }
 
     /// Calls `body(client)` on `threads` threads of each client, and returns when all have ended.
