@@ -15,8 +15,8 @@ template <typename Url, typename C>
 concept UrlFor = std::convertible_to<const Url&, std::string_view> &&
     std::constructible_from<C, const Url&> && !std::convertible_to<const Url&, C>;
 
-/// A parameter that takes a URL by a conversion. So an overload that takes the text as it is wins, such as the
-/// constructor of a class that inherits those of a client.
+/// A URL as a parameter. It is always a temporary, so a constructor that takes it by `&&` wins against the one that only
+/// explains a mistake.
 struct OneUrl {
     OneUrl(const std::convertible_to<std::string_view> auto& url) : text{std::string_view{url}} {}
     std::string text;

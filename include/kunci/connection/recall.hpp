@@ -25,11 +25,6 @@ class Recall {
     /// Builds the command.
     [[nodiscard]] Command command() const { return make_(source_); }
 
-    /// Converts implicitly to `command()`. This lets a connection declare its third parameter as
-    /// `const Command& recall`, at the cost of building one more command for each acquire. Without the
-    /// conversion, such a connection would compile but never receive a recall.
-    operator Command() const { return command(); }  // NOLINT: implicit, as said above
-
   private:
     const void* source_;
     Command (*make_)(const void* source);

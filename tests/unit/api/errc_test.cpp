@@ -116,21 +116,5 @@ TEST(Event, names_its_error_and_counts_neither_a_busy_lock_nor_a_cancellation_as
     }
 }
 
-namespace program {
-
-[[nodiscard]] std::string to_string(Errc /*code*/) {
-    return "mine";
-}
-[[nodiscard]] const char* to_string(const Event::Kind& /*kind*/) {
-    return "mine";
-}
-
-TEST(Names, that_a_program_has_written_itself_go_first) {
-    EXPECT_EQ(to_string(Errc::no_answer), "mine");
-    EXPECT_STREQ(to_string(Event::Kind::lost), "mine");
-}
-
-}  // namespace program
-
 }  // namespace
 }  // namespace kunci

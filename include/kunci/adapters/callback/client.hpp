@@ -34,8 +34,7 @@ namespace callback_detail {
 template <typename C>
 concept OneConnection = !std::same_as<C, CallbackLockClient> && PollableConnection<C>;
 
-/// A parameter that takes a `Post` by a conversion, so that the constructor of a derived class wins. Unlike a `Post`, it
-/// cannot be made of `{}`, which stands for options.
+/// A `Post` as a parameter. Unlike a `Post`, it cannot be made of `{}`, which stands for options.
 struct PostArgument {
     PostArgument(std::convertible_to<Dispatcher::Post> auto post) : function{std::move(post)} {}
     Dispatcher::Post function;
