@@ -280,12 +280,12 @@ void check_connection_options(Input& input) {
         input.one_of({"redis://h", "rediss://h", "redis://:s3cret@h", "redis+sentinel://:s3cret@h/m"});
     HiredisOptions options{.min_uptime = any_duration(input), .max_connection_age = any_duration(input)};
     options.acknowledged_by = input.number({0, 1, -1});
-    options.tls_verify = !input.flag();
+    options.tls_dangerously_accept_anybody = input.flag();
     if (input.flag()) options.credentials = [] { return RedisCredentials{}; };
     if (input.flag()) options.sentinel_password = "s3cret too";
     options.tls_server_name = input.rest();
     check_connection_times(options);
-    const bool has_tls_option = !options.tls_verify || !options.tls_server_name.empty();
+    const bool has_tls_option = options.tls_dangerously_accept_anybody || !options.tls_server_name.empty();
     const bool is_bad = options.acknowledged_by < 0 || (has_tls_option && !url.starts_with("rediss")) ||
                         (options.credentials && contains(url, "@")) ||
                         (!options.sentinel_password.empty() && !contains(url, "sentinel"));
