@@ -55,13 +55,15 @@ class HiredisBackend {
 /// The model server, to which a thread brings what is submitted.
 class WorkedModelBackend : public ModelBackend {
   public:
-    [[nodiscard]] auto connect() { return driver::Submitting{ModelBackend::connect(), clock_}; }
+    [[nodiscard]] auto connect() {
+        return kunci::detail::threads::Submitting{ModelBackend::connect(), clock_};
+    }
 };
 
 /// The same with hiredis, which could do without.
 class WorkedHiredisBackend : public HiredisBackend {
   public:
-    [[nodiscard]] auto connect() { return driver::Submitting{HiredisBackend::connect()}; }
+    [[nodiscard]] auto connect() { return kunci::detail::threads::Submitting{HiredisBackend::connect()}; }
 };
 
 class BackendName {

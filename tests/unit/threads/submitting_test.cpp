@@ -26,7 +26,7 @@ namespace kunci::test {
 namespace {
 
 using namespace std::chrono_literals;
-using driver::Submitting;
+using kunci::detail::threads::Submitting;
 
 /// What a slow server was asked, and when it answers.
 class SlowServer {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# build-and-run.sh COMPILER INCLUDE FOLDER: builds a program by hand, with each macro for TLS and with none.
+# build-and-run.sh COMPILER INCLUDE FOLDER: builds a program by hand, with the macro for TLS and without it.
 set -euo pipefail
 compiler=$1 include=$2 folder=$3
 IFS=';' read -ra launcher <<<"${CMAKE_CXX_COMPILER_LAUNCHER:-}"
@@ -20,13 +20,13 @@ compile() { # OBJECT SOURCE FLAG...
 }
 link_program() { "$compiler" -pthread "$@" "${libraries[@]}" -o program; }
 
-compile main.o main.cpp -DKUNCI_HIREDIS_TLS=1
+compile main.o main.cpp -DKUNCI_TLS=1
 compile with.o part.cpp -DKUNCI_TLS=1
 compile without.o part.cpp
 compile hidden.o part.cpp -fvisibility=hidden
 
-link_program main.o with.o || fail 'the old and the new macro do not link together'
-./program || fail 'the old macro gives no TLS'
+link_program main.o with.o || fail 'two files with TLS do not link together'
+./program || fail 'the macro gives no TLS'
 
 for parts in 'main.o without.o' 'without.o main.o'; do
     read -ra files <<<"$parts"
