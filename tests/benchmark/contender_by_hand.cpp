@@ -47,8 +47,9 @@ class QueueByHand {
     [[nodiscard]] Turn take_turn() {
         const detail::RandomToken token;
         const protocol::WaiterName name = channel_.name_of_waiter(token.view());
-        const auto queued = commands_.ask("EVALSHA", scripts::queue_up.sha1, "4", key_, mark_, order_,
-                                          entries_, name.view(), "0", "60000", "1000");
+        const auto queued =
+            commands_.ask("EVALSHA", scripts::queue_up.sha1, "4", key_, mark_, order_, entries_, name.view(),
+                          "0", "60000", "1000", "60000", "listens", "0");
         for (bool is_turn = queued->element[0]->integer == 1; !is_turn;)
             is_turn = std::string_view{messages_.receive()->element[2]->str}.starts_with("turn");
         if (claims_) commands_.ask("EVALSHA", scripts::claim.sha1, "1", key_, token.view(), "30000");

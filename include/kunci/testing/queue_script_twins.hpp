@@ -114,7 +114,7 @@ class WaiterTwin {
                 queue.call("pexpire", {key, lua_argument(keys_life)});
         }
         if (renews_keys) queue.set_mark();
-        if (lua_.argument(7).value_or("0") != "0") give_grace(queue, old.left <= 0);
+        if (lua_.argument(7) != "0") give_grace(queue, old.left <= 0);
     }
 
     void give_grace(QueueTwin& queue, bool has_lost_place) const {
@@ -167,7 +167,7 @@ class WaiterTwin {
     double ticket_ = lua_.number(2);
     const double life_ = lua_.number(3);
     const double ttl_ = lua_.number(4);
-    const double rest_ = ScriptWorld::to_number(lua_.argument(5)).value_or(life_);
+    const double rest_ = lua_.number(5);
     const std::string kind_{lua_.argument(6).value_or("")};
     const bool is_free_;
     const bool is_shared_;

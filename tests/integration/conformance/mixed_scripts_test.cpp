@@ -138,14 +138,14 @@ class Sequence {
     }
 
     void queue_up(const std::string& token) {
-        const Words arguments{
-            name_of(token),
-            pick({"0", "0", "0", "0", "5"}),
-            pick({"400", "3000", "3000"}),
-            pick({"100", "1000"}),
-            "60000",
-            token[0] == 'c' ? pick({"polls", "polls", "listens"}) : pick({"", "listens", "tells", "tells"}),
-            below(20) == 0 ? pick({"1", "2"}) : "0"};
+        const Words arguments{name_of(token),
+                              pick({"0", "0", "0", "0", "5"}),
+                              pick({"400", "3000", "3000"}),
+                              pick({"100", "1000"}),
+                              "60000",
+                              token[0] == 'c' ? pick({"polls", "polls", "listens"})
+                                              : pick({"listens", "listens", "tells", "tells"}),
+                              below(20) == 0 ? pick({"1", "2"}) : "0"};
         const Reply reply = kunci::detail::is_shared(token)
                                 ? run("shared_queue_up", scripts::shared_queue_up, queue_keys, arguments)
                                 : run("queue_up", scripts::queue_up, queue_keys, arguments);
@@ -201,8 +201,7 @@ class Sequence {
         if (what < 4) {
             const std::int64_t quiet =
                 bench_.now() + std::stoll(pick({"-29000", "-1000", "0", "9000", "9000"}));
-            command({"hset", alive_key, "gap",
-                     "due " + std::to_string(bench_.now() * 1000) + pick({"", " noted", " noted", " noted"}),
+            command({"hset", alive_key, "gap", "due " + std::to_string(bench_.now() * 1000) + " noted",
                      "quiet", std::to_string(quiet * 1000)});
         } else if (what < 5) {
             command({"rpush", key, "of another type"});

@@ -46,7 +46,7 @@ class NamedKeys : public ::testing::TestWithParam<bool> {
     /// Returns the outlook.
     std::int64_t queue_up() {
         const Reply reply =
-            run(scripts::queue_up, queue_keys, {waiter_, "0", "60000", "60000", "60000", "tells"});
+            run(scripts::queue_up, queue_keys, {waiter_, "0", "60000", "60000", "60000", "tells", "0"});
         return protocol::QueueReply::of(reply).value().outlook;
     }
 

@@ -16,8 +16,7 @@
 #include <set>
 #include <string>
 
-// The model's twins of the queue's scripts do what the Lua does, also beside keys of another type and waiters of
-// version 0.2.0.
+// The model's twins of the queue's scripts do what the Lua does, also beside keys of another type.
 
 namespace kunci::test::script_bench::queue {
 
@@ -37,7 +36,8 @@ class QueueScripts : public ::testing::Test {
         bench_.command({"set", lock_key, tokens.front(), "px", "100000"});
         for (int i = 0; i < 70; ++i) {
             bench_.run(scripts::queue_up, queue_keys,
-                       {name_of("a-" + std::to_string(i)), "5000000000000000", "100000", "100000"});
+                       {name_of("a-" + std::to_string(i)), "5000000000000000", "100000", "100000", "100000",
+                        "listens", "0"});
         }
     }
 
@@ -51,10 +51,10 @@ class QueueScripts : public ::testing::Test {
         const std::size_t kind = below(23);
         if (kind < 8) {
             const std::string ticket = pick({"0", "0", "0", "0", "5", "7", "4000000000000000"});
-            return run(
-                scripts::queue_up, queue_keys,
-                {name_of(token), ticket, life(), life(), pick({"130000", "400000"}),
-                 pick({"", "polls", "listens", "tells", "tells"}), below(15) == 0 ? pick({"1", "2"}) : "0"});
+            return run(scripts::queue_up, queue_keys,
+                       {name_of(token), ticket, life(), life(), pick({"130000", "400000"}),
+                        pick({"listens", "polls", "listens", "tells", "tells"}),
+                        below(15) == 0 ? pick({"1", "2"}) : "0"});
         }
         if (kind < 10) return run(scripts::hand_over, {lock_key, mark_key}, {token});
         if (kind < 11) return run(scripts::hand_over, queue_keys, {token});
@@ -77,8 +77,8 @@ class QueueScripts : public ::testing::Test {
   private:
     [[nodiscard]] Words disturbance(const std::string& token) {
         const std::size_t kind = below(20);
-        if (kind < 9) return {"hset", alive_key, "gap", pick({"due ", "open "}) + time_near_now()};
-        if (kind < 12) return {"hset", alive_key, name_of(token), "1 100000"};  // overdue
+        if (kind < 9) return {"hset", alive_key, "gap", pick({"due ", "open "}) + time_near_now() + " noted"};
+        if (kind < 12) return {"hset", alive_key, name_of(token), "1 100000 listens"};  // overdue
         if (kind < 13) return {"set", lock_key, "foreign", "px", life()};
         if (kind < 14) return {"set", lock_key, "foreign"};
         if (kind < 15) return {"rpush", pick(queue_keys), "of another type"};

@@ -228,18 +228,11 @@ TEST_F(SharedScripts, answer_a_writer_intent_at_once_and_are_quiet_again_after_5
     EXPECT_EQ(time_until_reader_waits(5s), 5s);
 }
 
-TEST_F(SharedScripts, take_the_plan_of_an_older_release_for_a_used_gap) {
-    ASSERT_EQ(time_until_reader_waits(2s), 2s);
-    bench_.command({"hset", alive_key, "gap", "due " + std::to_string(bench_.now() * 1000)});
-    EXPECT_EQ(time_until_reader_waits(), 0s);
-    EXPECT_EQ(bench_.stored(alive_key).ttl, 60000);
-}
-
 TEST_F(SharedScripts, want_gaps_for_a_writer_in_the_queue_only_if_its_wait_is_short) {
     ASSERT_EQ(claim(reader(1)), granted);
     for (const std::string rest_of_wait : {"60000", "100"}) {
         bench_.run(scripts::queue_up, queue_keys,
-                   {name_of(writer), "0", "3000", "1000", rest_of_wait, "tells"});
+                   {name_of(writer), "0", "3000", "1000", rest_of_wait, "tells", "0"});
         ASSERT_NE(claim(reader(2)), granted);
         EXPECT_EQ(bench_.stored(alive_key).content.contains("quiet"), rest_of_wait == "100");
         bench_.run(scripts::hand_over, queue_keys, {name_of(writer)});

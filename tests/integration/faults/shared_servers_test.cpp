@@ -150,7 +150,7 @@ TEST_F(SharedServers, waiter_that_lacks_any_one_right_leaves_no_key_without_an_e
             server_.command({"SET", "lock:k", "writer", "EX", "300"});
             user.command({"EVAL", script.text, "4", "lock:k", "waiters:{lock:k}", "waiters-order:{lock:k}",
                           "waiters-alive:{lock:k}", std::string(32, 'a') + "*/next waiter", "0", "300000",
-                          "1000"});
+                          "1000", "300000", "listens", "0"});
             const Names keys = texts_of(server_.command({"KEYS", "*"}));
             EXPECT_TRUE(lacks != "pexpire" || keys == Names{"lock:k"});
             for (const std::string& key : keys)

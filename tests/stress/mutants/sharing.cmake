@@ -71,7 +71,7 @@ mutant(no_rare_gap "a writer that leaves no trace gets a turn" ORACLE served WIT
 change(${group_twin} "&& has_rare_gaps_)" "&& !MUTANT ORIGINAL")
 
 mutant(used_gap_forgotten "and then has shown itself" ORACLE served WITHIN 100 WORLD --sharers)
-change(${group_twin} "if (gap == \"used\" || is_old_plan)" "if (!MUTANT) ORIGINAL")
+change(${group_twin} "if (gap == \"used\")" "if (!MUTANT) ORIGINAL")
 
 mutant(try_without_writer_intent "a repeated try shows itself" ORACLE served WITHIN 100 WORLD --sharers)
 change(engine/protocol/acquire/acquire_verbs.hpp "terms.shows_intent || has_met_group_" "(!MUTANT && (ORIGINAL))")

@@ -181,6 +181,7 @@ class LockCommands {
 
     /// Here the token is the name of a waiter.
     [[nodiscard]] Command queue_up(scripts::Form form, const QueueTerms& terms) const {
+        KUNCI_ASSERT(!terms.kind.empty());
         Command command = call_with_queue(is_shared() ? scripts::shared_queue_up : scripts::queue_up, form);
         command.add(terms.ticket).add(in_ms(terms.life)).add(in_ms(terms.reservation));
         command.add(in_ms(terms.rest_of_wait)).add(terms.kind);
