@@ -222,7 +222,7 @@ TEST_F(AdminBreak, tells_the_rest_of_one_run_from_that_of_the_next) {
     for (const TimeSpan hold : {TimeSpan{1h + 1s}, TimeSpan{10min}}) {
         ASSERT_TRUE(run_job(hold));
         EXPECT_EQ(admin_.break_lock("k", first).outcome, BreakResult::Outcome::changed_hands);
-        // 0.5.0 has written only the digest.
+        // A user without scripts gets only the digest.
         EXPECT_TRUE(admin_.break_lock("k", first.substr(0, 16)));
     }
 }

@@ -323,7 +323,7 @@ TEST(AdminList, follows_a_cursor_that_is_no_number) {
     EXPECT_EQ(admin.list({.page_size = 1}).next.find_first_not_of("0123456789abcdefx-."), std::string::npos);
 }
 
-TEST(AdminCursor, reads_back_any_cursor_of_a_server_and_those_of_the_last_release) {
+TEST(AdminCursor, reads_back_any_cursor_of_a_server) {
     using detail::admin::Cursor;
     Random random{1};  // NOLINT(cert-msc32-c,cert-msc51-cpp): the same in each run
     for (int i = 0; i < 1000; ++i) {
@@ -336,11 +336,11 @@ TEST(AdminCursor, reads_back_any_cursor_of_a_server_and_those_of_the_last_releas
         EXPECT_EQ(read.searched, cursor.searched);
         EXPECT_EQ(read.text(), cursor.text());
     }
-    EXPECT_EQ(Cursor::from("1-0-0-4711-100-96", 3).of_scan, "96");
-    const Cursor of_0_6_0 = Cursor::from("2-1-0-4711-100-96.2882400001.7.5.0.0.0", 3);
-    EXPECT_EQ(of_0_6_0.searched, 0b10U);
-    EXPECT_EQ(of_0_6_0.text(), "2-1-0-4711-100-96.0.0.5.0.0.0") << "0.6.0 must read it too";
-    for (const char* wrong : {"0-0-0-0-1-0.0.0.0.0.0.0.1", "0-0-0-0-1-0.0.0.0.0.0.0.8", "64-0-0-0-1-0"})
+    const std::string text = "2-1-0-4711-100-96.0.0.5.0.0.0";
+    EXPECT_EQ(Cursor::from(text, 3).searched, 0b10U);
+    EXPECT_EQ(Cursor::from(text, 3).text(), text);
+    for (const char* wrong : {"0-0-0-0-1-0.0.0.0.0.0.0.1", "0-0-0-0-1-0.0.0.0.0.0.0.8",
+                              "64-0-0-0-1-0.0.0.0.0.0.0", "0-0-0-0-1-0"})
         EXPECT_THROW(static_cast<void>(Cursor::from(wrong, 3)), std::invalid_argument) << wrong;
 }
 
