@@ -57,7 +57,7 @@ class ServerSet : public detail::admin::Servers {
     }
 
     /// Sends one command to all servers. Throws one server's `Error` unless a quorum accepts it.
-    Replies ask_quorum(const Command& command, const Haste& haste) const {  // NOLINT(modernize-use-nodiscard)
+    [[nodiscard]] Replies ask_quorum(const Command& command, const Haste& haste) const {
         const std::vector<Outcomes> answers = ask({command}, haste);
         Replies replies;
         for (std::size_t server = 0; server < size(); ++server) {
