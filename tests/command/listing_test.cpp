@@ -127,13 +127,26 @@ TEST(Listing, leaves_out_what_kunci_keeps_beside_the_locks) {
     for (const std::string prefix : {"", "lock:"}) {
         server.command({"FLUSHALL"});
         server.command({"SET", prefix + "held", some_token});
-        server.command({"SET", prefix + "old@2026-12-20T13:00:00Z", some_token});
+        server.command({"SET", prefix + "job@2026-12-20T13:00:00Z", "see-last-run/1"});
         ASSERT_EQ(
             kunci_on(server, {"--key-prefix", prefix, "run", "job", "--once-per", "1d", "true"}).exit_code,
             0);
         EXPECT_EQ(listed_keys(kunci_on(server, {"--key-prefix", prefix, "status", "--json"})),
                   Arguments{"held"});
     }
+}
+
+TEST(Listing, shows_a_lock_that_is_named_like_a_time_slot) {
+    const std::string name = "report@2027-01-05T10:00:00Z";
+    ThreeServers servers;
+    for (std::size_t i = 0; i < 3; ++i) {
+        servers[i].command({"SET", "lock:" + name, some_token, "EX", "600"});
+        // They come first in the alphabet, and must not use up the limit.
+        for (const char* slot : {"lock:job@2027-01-05T09:00:00Z", "lock:job@2027-01-05T00:00:00"})
+            servers[i].command({"SET", slot, "see-last-run/1", "EX", "600"});
+    }
+    for (const std::string& urls : {servers[0].url(), servers.urls()})
+        EXPECT_EQ(listed_keys(kunci_on(urls, {"status", "--json", "--limit", "1"})), Arguments{name}) << urls;
 }
 
 TEST(Listing, shows_the_last_run_of_each_job) {

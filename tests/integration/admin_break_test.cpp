@@ -159,13 +159,14 @@ TEST_F(AdminBreak, selects_by_each_condition_and_spares_what_is_no_lock) {
     server_.command({"SET", "lock:a:foreign", "another's", "EX", "600"});
     server_.command({"HSET", "lock:a:hash", "a", "1"});
     server_.command({"SET", "lock:a:job@last-run", "{}"});
-    server_.command({"SET", "lock:a:job@2027-01-02T10:00:00Z", some_token, "EX", "600"});
+    server_.command({"SET", "lock:a:job@2027-01-02T10:00:00Z", "see-last-run/1", "EX", "600"});
+    server_.command({"SET", "lock:a:room@2027-01-02T10:00:00Z", some_token, "EX", "600"});
     server_.command({"SET", "lock:a:turn", some_token + "/next waiter", "EX", "600"});
     EXPECT_EQ(keys_of(admin_.select({.label = "web-1"}).locks), (Keys{"a:1", "b:1"}));
     EXPECT_EQ(keys_of(admin_.select({.prefix = "a:", .label_prefix = "web-1"}).locks), (Keys{"a:1", "a:2"}));
     EXPECT_EQ(keys_of(admin_.select({.label_prefix = "next"}).locks), Keys{});
     const SelectedLocks all = admin_.select({.everything = true});
-    EXPECT_EQ(keys_of(all.locks), (Keys{"a:1", "a:2", "a:turn", "b:1"}));
+    EXPECT_EQ(keys_of(all.locks), (Keys{"a:1", "a:2", "a:room@2027-01-02T10:00:00Z", "a:turn", "b:1"}));
     EXPECT_EQ(keys_of(all.spared), (Keys{"a:foreign", "a:hash", "a:job@2027-01-02T10:00:00Z"}));
     const SelectedLocks named = admin_.select({.names = {"b:1", "free", "a:2", "b:1"}, .label = "web-1"});
     EXPECT_EQ(keys_of(named.locks), Keys{"b:1"});

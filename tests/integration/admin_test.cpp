@@ -122,7 +122,8 @@ TEST_F(Admin, refuses_bad_arguments_and_survives_any_cursor) {
     EXPECT_THROW(admin_.break_lock(""), std::invalid_argument);
     EXPECT_THROW(static_cast<void>(admin_.list({.page_size = 0})), std::invalid_argument);
     for (const char* cursor :
-         {"0", "x", "1-0-0-0-1-5", "0-2-0-0-1-5", "0-0-70000-0-1-5", "0-0-0-0-1-", "0-0-0-0-1-5 x"})
+         {"0", "x", "1-0-0-0-1-5.0.0.0.0.0.0", "0-2-0-0-1-5.0.0.0.0.0.0", "0-0-70000-0-1-5.0.0.0.0.0.0",
+          "0-0-0-0-1-.0.0.0.0.0.0", "0-0-0-0-1-5.0.0.0.0.0.0 x"})
         EXPECT_TRUE(mentions(words_of_refusal([&] { return admin_.list({.cursor = cursor}); }), "cursor"))
             << cursor;
     EXPECT_EQ(server_.executed("scan"), 0U);

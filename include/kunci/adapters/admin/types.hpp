@@ -114,8 +114,8 @@ struct LockSelection {
 struct SelectedLocks {
     /// For `LockAdmin::break_locks()`. If a label was given, the `tenure` of a shared lock has only its holders.
     std::vector<LockStatus> locks = {};
-    /// Keys that kunci cannot have written as locks, and keys that are named like a time slot of `kunci run --once-per`.
-    /// Also each of `LockSelection::names` that is free, or whose holders have other labels.
+    /// Keys that kunci cannot have written as locks. Also each of `LockSelection::names` that is free, or whose holders
+    /// have other labels.
     std::vector<LockStatus> spared = {};
 };
 

@@ -316,13 +316,11 @@ class Listing {
 
     /// Leaves out those that are no held lock, unless only names are wanted.
     [[nodiscard]] std::vector<LockStatus> statuses_of(const std::vector<std::string>& names) const {
+        if (options_.names_only) return only_names_of(names);
         std::vector<LockStatus> locks;
-        if (options_.names_only) {
-            for (const std::string& name : names) locks.push_back({.key = name});
-            return locks;
-        }
         std::vector<Reading> readings = read_locks(servers_, names);
-        std::erase_if(readings, [](const Reading& each) { return each.status.is_free() || is_window(each); });
+        std::erase_if(readings,
+                      [](const Reading& each) { return each.status.is_free() || is_time_slot(each); });
         add_holders(servers_, readings, {});
         add_tenures(servers_, readings, Members::oldest);
         for (Reading& each : readings) {
@@ -332,10 +330,26 @@ class Listing {
         return locks;
     }
 
-    /// A user's lock may have such a name too.
-    [[nodiscard]] static bool is_window(const Reading& lock) {
-        return is_window_key(lock.lock_key) && !lock.secrets.empty() &&
-               lock.secrets.front().starts_with(window_mark);
+    /// Reads only the keys that may be time slots, since a frequent job has hundreds of those.
+    [[nodiscard]] std::vector<LockStatus> only_names_of(const std::vector<std::string>& names) const {
+        std::vector<LockStatus> locks;
+        std::vector<std::string> like_time_slots;
+        for (const std::string& name : names) {
+            if (is_named_like_time_slot(name)) {
+                like_time_slots.push_back(name);
+            } else {
+                locks.push_back({.key = name});
+            }
+        }
+        for (const Reading& each : read_locks(servers_, like_time_slots)) {
+            if (!is_time_slot(each)) locks.push_back({.key = each.status.key});
+        }
+        return locks;
+    }
+
+    [[nodiscard]] static bool is_time_slot(const Reading& lock) {
+        return is_named_like_time_slot(lock.lock_key) && !lock.secrets.empty() &&
+               lock.secrets.front().starts_with(time_slot_mark);
     }
 
     /// Escapes the characters that a glob pattern would interpret.
