@@ -226,7 +226,9 @@ TEST(HiredisConnection, tries_the_next_address_of_a_name) {
 TEST(HiredisConnection, reports_an_unknown_host) {
     HiredisConnection connection{"redis://no-such-host.invalid"};
     const Outcome outcome = connection.execute(Command{"PING"}, within(2s));
-    EXPECT_TRUE(is_not_sent(outcome, Errc::name_not_found)) << text(outcome);
+    // A machine without a network may have a name server that never answers.
+    EXPECT_TRUE(is_not_sent(outcome, Errc::name_not_found) || is_not_sent(outcome, Errc::name_timeout))
+        << text(outcome);
     EXPECT_TRUE(contains(outcome.fault().message, "redis at no-such-host.invalid:6379/0: name look-up: "))
         << text(outcome);
 }
@@ -1185,7 +1187,9 @@ class SlowNames : public ::testing::Test {
 TEST_F(SlowNames, do_not_hold_the_caller_beyond_the_deadline_and_do_not_pile_up) {
     const Duration lateness = least_lateness([&] {
         const Deadline deadline = within(30ms);
-        EXPECT_TRUE(resolver.resolve(deadline).endpoints.empty());
+        const auto found = resolver.resolve(deadline);
+        EXPECT_TRUE(found.endpoints.empty());
+        EXPECT_EQ(found.code, Errc::name_timeout);
         EXPECT_GE(SteadyClock::now(), deadline);
         return deadline;
     });

@@ -82,6 +82,8 @@ TEST_F(NamesInUrl, give_all_their_addresses_and_a_slow_one_delays_no_other) {
         comes_to("both:2 (127.0.0.2), both:2 (127.0.0.1), slow:1: name look-up: no answer yet, "
                  "none:3: name look-up: unknown, pending"))
         << summary();
+    EXPECT_EQ(names.hosts().failures.at(0).code, Errc::name_timeout);
+    EXPECT_EQ(names.hosts().failures.at(1).code, Errc::name_not_found);
     let_answer();
     EXPECT_TRUE(
         comes_to("slow:1 (127.0.0.1), both:2 (127.0.0.2), both:2 (127.0.0.1), "

@@ -66,13 +66,13 @@ struct Entry {
     ProgressLine line;
     selection.on_progress = [&line](std::size_t keys, std::size_t locks) { line.show_search(keys, locks); };
     // A search throws for silence. A lock that is named only becomes unknown.
-    const auto why_failed = [&servers](const SelectedLocks& found) {
+    const auto has_failed_for_silence = [&servers](const SelectedLocks& found) {
         const auto unread = std::ranges::find_if(
             found.locks, [&](const LockStatus& each) { return servers.lack_quorum(each.errors); });
-        return unread != found.locks.end() ? text_of(reason_among(unread->errors, servers.size())) : "";
+        return unread != found.locks.end() && is_silence(reason_among(unread->errors, servers.size()));
     };
     return Patience{options.servers.patience}.reread([&] { return servers.admin().select(selection); },
-                                                     why_failed);
+                                                     has_failed_for_silence);
 }
 
 /// A long notice replaces the label of a lock. So a break by label that is repeated no longer finds its locks.

@@ -33,6 +33,7 @@ struct Overview {
     bool is_reliable = true;           ///< Enough servers have answered.
     std::vector<LockState> jobs = {};  ///< Those with a last run, held or not. Only in a list.
     bool jobs_are_cut_off = false;
+    bool has_met_silence = false;
 };
 
 [[nodiscard]] Overview list_all(const ServerSet& servers, const std::string& prefix, std::size_t limit) {
@@ -47,7 +48,8 @@ struct Overview {
                       .errors = found.errors,
                       .is_cut_off = found.locks.size() > limit,
                       .is_reliable = !found.is_partial,
-                      .jobs_are_cut_off = found.jobs.size() > limit};
+                      .jobs_are_cut_off = found.jobs.size() > limit,
+                      .has_met_silence = found.has_met_silence};
     std::ranges::copy_if(overview.locks, std::back_inserter(overview.jobs),
                          [](const LockState& lock) { return !lock.last_runs.empty(); });
     std::erase_if(overview.locks, [](const LockState& lock) { return lock.is_free(); });
@@ -60,6 +62,7 @@ struct Overview {
     Overview overview = options.keys.empty() ? list_all(servers, options.prefix.value_or(""), options.limit)
                                              : Overview{look_up(servers, options.keys)};
     if (overview.errors.empty()) overview.errors = errors_in(overview.locks);
+    for (const LockState& lock : overview.locks) overview.has_met_silence |= has_silence(lock.errors);
     if (std::ranges::count(overview.locks, State::unknown, &LockState::state) > 0)
         overview.is_reliable = false;
     return overview;
@@ -128,7 +131,7 @@ int status(const StatusOptions& options) {
     }
     const Overview overview = Patience{options.servers.patience}.reread(
         [&] { return read_overview(servers, options); },
-        [](const Overview& read) { return read.is_reliable ? "" : read.errors; });
+        [](const Overview& read) { return !read.is_reliable && read.has_met_silence; });
     show(overview, servers, options);
     return overview.is_reliable ? 0 : exit_code::trouble;
 }

@@ -184,7 +184,8 @@ TEST(ErrorsOfAllKinds, have_each_a_test) {
           Errc::tls_failed,     Errc::not_sent_in_time, Errc::connection_lost,    Errc::bad_reply,
           Errc::cluster_down,   Errc::wrong_node,       Errc::master_down,        Errc::no_descriptors,
           Errc::cross_slot,     Errc::not_redis,        Errc::too_young,          Errc::fenced_out,
-          Errc::no_such_master, Errc::unacknowledged,   Errc::witnesses_disagree, Errc::would_deadlock}) {
+          Errc::no_such_master, Errc::unacknowledged,   Errc::witnesses_disagree, Errc::would_deadlock,
+          Errc::name_timeout}) {
         caused.insert(code);
     }
     for (int value = 1; value < 200; ++value) {
@@ -202,7 +203,8 @@ TEST(ErrorsOfTheWay, name_a_host_that_nobody_knows) {
         static_cast<void>(locks.try_lock("k"));
         ADD_FAILURE() << "granted";
     } catch (const ConnectionError& e) {
-        EXPECT_EQ(e.errc(), Errc::name_not_found);
+        // A machine without a network may have a name server that never answers.
+        EXPECT_TRUE(e.errc() == Errc::name_not_found || e.errc() == Errc::name_timeout) << e.what();
         const std::string what = e.what();
         EXPECT_NE(what.find("redis at no-such-host.invalid:6379/0: name look-up: "), std::string::npos)
             << what;

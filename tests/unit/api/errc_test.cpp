@@ -31,7 +31,7 @@ TEST(Errc, has_a_message_of_its_own_for_every_value) {
     std::set<std::string> messages;
     for (const auto code : every_errc()) messages.insert(make_error_code(code).message());
     EXPECT_EQ(messages.size(), every_errc().size());
-    EXPECT_EQ(messages.size(), 39U);
+    EXPECT_EQ(messages.size(), 40U);
 }
 
 TEST(Errc, has_a_name_of_its_own_for_every_value) {

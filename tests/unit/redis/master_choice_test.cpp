@@ -392,8 +392,10 @@ TEST_F(ChoiceOfMaster, is_unreachable_once_all_have_failed_and_says_what_each_sa
     EXPECT_FALSE(choice.failure(now, now));
     EXPECT_EQ(choice.roster().answers(),
               "sentinel s0:26379: it failed; sentinel s1:26379: it failed; sentinel s2:26379: no answer yet");
-    fails(2, Errc::connect_timeout);
+    fails(2, Errc::connection_refused);
     EXPECT_EQ(choice.failure(now, now), Errc::unreachable);
+    fails(2, Errc::no_answer);
+    EXPECT_EQ(choice.failure(now, now), Errc::connect_timeout) << "a silent one may answer later";
     EXPECT_FALSE(choice.failure(now + 1ns, now)) << "a later call deserves a new attempt";
 }
 

@@ -77,7 +77,7 @@ TEST_F(TableSearchTest, never_reports_that_a_lock_command_may_have_been_executed
     let("x", std::nullopt);
     ModelSearch model = client("x");
     model.round();
-    EXPECT_EQ(model.search.failure(), Errc::unreachable);
+    EXPECT_EQ(model.search.failure(), Errc::connect_timeout);
 }
 
 TEST_F(TableSearchTest, takes_the_first_table_from_two_hosts_and_does_not_wait_long_for_one_that_hangs) {

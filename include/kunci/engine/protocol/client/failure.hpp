@@ -181,10 +181,7 @@ inline constexpr std::string_view words_of_fork = "this process was forked, and 
     if (!report.refused() && report.times() > 1) {
         note = "heard " + std::to_string(report.times()) + " times in a row";
     }
-    const Errc code = report.verdict().code;
-    const bool tells_of_deadline =
-        code == Errc::no_answer || code == Errc::connect_timeout || code == Errc::not_sent_in_time;
-    if (report.last_was_cut_off() && !tells_of_deadline) {
+    if (report.last_was_cut_off() && !kunci::detail::is_timeout(report.verdict().code)) {
         note += std::string{note.empty() ? "" : "; "} + "the last try was cut off by the end of the wait";
     }
     return note.empty() ? note : " (" + note + ')';

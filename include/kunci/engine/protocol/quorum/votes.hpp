@@ -218,7 +218,8 @@ namespace detail {
     std::vector<Verdict> all;
     for (const LeaseNode& node : nodes) {
         const bool is_open = node.exchange.in_flight() && !node.has_key_too_late;
-        all.push_back(is_open ? Verdict{.detail = "no answer yet"} : node.exchange.verdict());
+        all.push_back(is_open ? Verdict{.code = Errc::no_answer, .detail = "no answer yet"}
+                              : node.exchange.verdict());
         all.back().node = all.size() - 1;
     }
     const auto refused = [](const Verdict& each) { return each.answer == Verdict::Answer::no; };

@@ -91,9 +91,14 @@ class SearchRound {
         };
         const auto found = algo::find_if(said_, has_answered);
         if (found != said_.end()) return found->code;
-        if (said_.size() + hosts.failures.size() != 1) return Errc::unreachable;
-        const Errc only = (said_.empty() ? hosts.failures : said_).front().code;
-        return group_of(only) == Errc::unreachable ? only : Errc::unreachable;
+        if (said_.size() + hosts.failures.size() == 1) {
+            const Errc only = (said_.empty() ? hosts.failures : said_).front().code;
+            if (group_of(only) == Errc::unreachable) return only;
+        }
+        const auto is_silent = [](const Trouble& each) { return kunci::detail::is_timeout(each.code); };
+        const bool has_met_silence =
+            algo::any_of(said_, is_silent) || algo::any_of(hosts.failures, is_silent);
+        return has_met_silence ? Errc::connect_timeout : Errc::unreachable;
     }
 
     /// Returns what the nodes have said, for messages. `asking` is empty, or the node whose answer is due.

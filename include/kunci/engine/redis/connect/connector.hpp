@@ -106,8 +106,7 @@ class Connector {
         while (true) {
             step_ = Step::name;
             Addresses addresses = resolver_.resolve(limit, name_by);
-            if (addresses.endpoints.empty())
-                return Fault::not_sent(Errc::name_not_found, where_ + addresses.error);
+            if (addresses.endpoints.empty()) return Fault::not_sent(addresses.code, where_ + addresses.error);
             std::optional<Fault> fault = try_addresses(session, race, addresses.endpoints, limit, each_by);
             now = SteadyClock::now();
             if (!fault || fault->code != Errc::connect_timeout || reaching.has_passed(now)) return fault;
@@ -126,7 +125,7 @@ class Connector {
             "name look-up", "connect", "TLS", "credentials",
             target_.options.credentials ? "AUTH" : login_.first_step()};
         return Fault::not_sent(
-            step == Step::name ? Errc::name_not_found : Errc::connect_timeout,
+            step == Step::name ? Errc::name_timeout : Errc::connect_timeout,
             where() + std::string{names[static_cast<std::size_t>(step)]} + ": no answer before the deadline");
     }
 

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/detail/assert.hpp>
+#include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <netdb.h>
@@ -75,8 +76,9 @@ class Endpoint {
 /// The addresses of a host in the order in which to try them, or the reason why there are none.
 struct Addresses {
     std::vector<Endpoint> endpoints;
-    std::string error;       ///< Empty if there are addresses.
-    bool temporary = false;  ///< The look-up failed, but the host may exist.
+    std::string error;                 ///< Empty if there are addresses.
+    bool temporary = false;            ///< The look-up failed, but the host may exist.
+    Errc code = Errc::name_not_found;  ///< Of the error.
 };
 
 /// Calls getaddrinfo, which may block for any time unless `flags` includes AI_NUMERICHOST.
@@ -95,7 +97,10 @@ struct Addresses {
         const bool is_silence =
             failure == EAI_AGAIN && SteadyClock::now() - begun > std::chrono::milliseconds{900};
         const char* step = is_silence ? "name look-up: no answer: " : "name look-up: ";
-        return {{}, step + std::string{::gai_strerror(failure)}, temporary};
+        return {{},
+                step + std::string{::gai_strerror(failure)},
+                temporary,
+                is_silence ? Errc::name_timeout : Errc::name_not_found};
     }
     const std::unique_ptr<addrinfo, decltype(&::freeaddrinfo)> owner{found, &::freeaddrinfo};
     Addresses addresses;

@@ -74,7 +74,7 @@ class HostNames {
             each.thread = start_thread([this, &each] { look_up(each); });
             each.begun_at = now;
             each.is_running = true;
-            each.error.clear();
+            each.error = {};
         }
     }
 
@@ -90,9 +90,11 @@ class HostNames {
                     all.contacts.push_back({address, host.name.host});
             }
             if (taken != 0) continue;
-            all.is_pending |= host.error.empty();
-            const std::string why = host.error.empty() ? "name look-up: no answer yet" : host.error;
-            all.failures.push_back({Errc::name_not_found, host.name.text() + ": " + why});
+            const bool is_pending = host.error.why.empty();
+            all.is_pending |= is_pending;
+            const Trouble error =
+                is_pending ? Trouble{Errc::name_timeout, "name look-up: no answer yet"} : host.error;
+            all.failures.push_back({error.code, host.name.text() + ": " + error.why});
         }
         return all;
     }
@@ -106,7 +108,7 @@ class HostNames {
         const HostAndPort name;
         const bool is_numeric = !get_addresses(name.host, name.port, AI_NUMERICHOST).endpoints.empty();
         std::vector<std::string> addresses;  // guarded by mutex_, as is error
-        std::string error;
+        Trouble error;
         TimePoint begun_at = (TimePoint::min)();
         std::atomic<bool> is_running{false};
         std::thread thread;
@@ -115,12 +117,12 @@ class HostNames {
     void look_up(Host& host) noexcept {
         const std::stop_token stop = stop_.get_token();
         std::vector<std::string> addresses;
-        std::string error = "no memory";  // short enough to need none
+        Trouble error{Errc::name_not_found, "no memory"};  // short enough to need none
         try {
             Resolver resolver{url_at(target_.url, host.name), target_.look_up};
             const Addresses found = resolver.resolve({(Deadline::max)(), &stop});
             for (const Endpoint& each : found.endpoints) addresses.push_back(each.numeric_host());
-            error = found.error;
+            error = {found.code, found.error};
         } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): see above
         }
         {
@@ -128,7 +130,7 @@ class HostNames {
             // The order of a name's addresses may rotate. That must not change which ones are used.
             if (!addresses.empty() && !std::ranges::is_permutation(addresses, host.addresses))
                 host.addresses.swap(addresses);
-            host.error.swap(error);
+            std::swap(host.error, error);
         }
         on_change_();
         host.is_running = false;

@@ -4,6 +4,7 @@
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/redis/net/endpoint.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
+#include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <netdb.h>
@@ -145,7 +146,9 @@ class Resolver {
         }
         std::optional<Addresses> found =
             pending_->wait(last_good_.endpoints.empty() ? limit : limit.or_after_part(wanted_by, 2));
-        if (!found) return or_last_good({{}, "name look-up: no answer before the deadline", true});
+        if (!found)
+            return or_last_good(
+                {{}, "name look-up: no answer before the deadline", true, Errc::name_timeout});
         pending_.reset();
         if (found->endpoints.empty()) return or_last_good(std::move(*found));
         last_good_ = std::move(*found);

@@ -176,7 +176,8 @@ class SentinelRoster {
             if (is_of_setup && 2 * static_cast<std::size_t>(std::ranges::count(codes, code)) >= all)
                 return code;
         }
-        return codes.size() == all ? std::optional{Errc::unreachable} : std::nullopt;
+        if (codes.size() != all) return std::nullopt;
+        return algo::any_of(codes, kunci::detail::is_timeout) ? Errc::connect_timeout : Errc::unreachable;
     }
 
     /// Returns what each sentinel has said last, for messages.

@@ -37,10 +37,11 @@ std::vector<Ending> all_endings() {
          {.answer = Verdict::Answer::no, .detail = "refused", .holder_ttl = std::chrono::seconds{7}},
          false}};
     for (const auto code :
-         {Errc::connection_refused, Errc::connect_timeout, Errc::name_not_found, Errc::no_descriptors,
-          Errc::tls_failed, Errc::loading, Errc::script_running, Errc::read_only, Errc::master_down,
-          Errc::too_few_replicas, Errc::disk_failing, Errc::out_of_memory, Errc::cluster_down,
-          Errc::too_many_clients, Errc::too_young, Errc::acl_denied, Errc::wrong_node, Errc::lease_lost}) {
+         {Errc::connection_refused, Errc::connect_timeout, Errc::name_not_found, Errc::name_timeout,
+          Errc::no_descriptors, Errc::tls_failed, Errc::loading, Errc::script_running, Errc::read_only,
+          Errc::master_down, Errc::too_few_replicas, Errc::disk_failing, Errc::out_of_memory,
+          Errc::cluster_down, Errc::too_many_clients, Errc::too_young, Errc::acl_denied, Errc::wrong_node,
+          Errc::lease_lost}) {
         all.push_back(
             failed(Verdict::Answer::failed, code, "failed " + make_error_code(code).message(), false));
     }
