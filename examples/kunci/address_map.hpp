@@ -63,7 +63,7 @@ class AddressMap {
     }
 
     [[noreturn]] static void refuse(const std::string& rule, const std::string& why) {
-        throw std::invalid_argument(without_passwords("--map-address \"" + rule + "\": " + why));
+        throw std::invalid_argument(without_passwords('"' + rule + "\": " + why));
     }
 
     std::vector<Rule> rules_;

@@ -1,7 +1,8 @@
 #pragma once
 
-// Reads the URLs of the servers from a file or from the environment.
+// Reads the URLs of the servers from --redis, from a file or from the environment.
 
+#include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/adapters/hiredis/url_list.hpp>
 
 #include "environment.hpp"
@@ -13,6 +14,23 @@
 #include <vector>
 
 namespace kunci::command {
+
+/// Returns the URLs in the values of --redis. A value that is one URL as a whole stays so, because its password or
+/// path may have a space. Throws `std::invalid_argument` for an invalid or empty value.
+[[nodiscard]] inline std::vector<std::string> urls_in(const std::vector<std::string>& values) {
+    std::vector<std::string> urls;
+    for (const std::string& value : values) {
+        try {
+            static_cast<void>(parse_redis_url(value));
+            urls.push_back(value);
+        } catch (const std::invalid_argument&) {
+            const std::vector<std::string> list = split_redis_urls(value);
+            if (list.empty()) throw;
+            urls.insert(urls.end(), list.begin(), list.end());
+        }
+    }
+    return urls;
+}
 
 /// Throws `std::invalid_argument` unless the file has valid URLs. An empty one must not lead to the default server,
 /// where each machine would have a lock of its own.

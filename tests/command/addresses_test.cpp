@@ -51,7 +51,7 @@ TEST(MapAddress, refuses_a_bad_rule_with_one_line) {
         const Result result = kunci_on("unix:///there/is/no/socket",
                                        {"status", "--map-address", "twice=a", "--map-address", rule});
         EXPECT_EQ(result.exit_code, 64) << rule;
-        EXPECT_TRUE(result.err.starts_with("kunci: --map-address \"" + rule + "\": ")) << result.err;
+        EXPECT_TRUE(result.err.starts_with("kunci: --map-address: \"" + rule + "\": ")) << result.err;
         EXPECT_EQ(std::ranges::count(result.err, '\n'), 1) << result.err;
     }
 }

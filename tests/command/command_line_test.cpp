@@ -6,6 +6,8 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <cstddef>
+#include <iterator>
 #include <random>
 #include <sstream>
 #include <string>
@@ -135,14 +137,17 @@ TEST(CommandLine, guesses_what_a_typo_means) {
         {{"statsu"}, "unknown subcommand \"statsu\"; did you mean status?"},
         {{"doc"}, "unknown subcommand \"doc\"; did you mean doctor?"},
         {{"list"}, "unknown subcommand \"list\"; did you mean status?"},
+        {{"help"}, "unknown subcommand \"help\"; see kunci --help"},
         {{"nightly", "--", "true"}, "unknown subcommand \"nightly\"; see kunci --help"},
         {{"--redsi", "redis://u:secret@h", "status"}, "unknown option --redsi; did you mean --redis?"},
         {{"redis://u:secret@h", "status"}, "unknown subcommand \"redis://u:xxxxxx@h\"; see kunci --help"},
         {{"-v"}, "unknown option -v; see kunci --help"},
         {{"run", "k", "--wait", "1m", "--", "true"},
          "run does not know the option --wait; did you mean --wait-timeout?"},
+        {{"break", "--al", "--yes"}, "break does not know the option --al; did you mean --all?"},
+        {{"--ttl", "5s", "status"}, "status does not know the option --ttl; see kunci status --help"},
         {{"status", "--ttl", "5s"}, "status does not know the option --ttl; see kunci status --help"},
-        {{}, "a subcommand is required: break, doctor, release, run, status; see kunci --help"}};
+        {{}, "a subcommand is required: run, status, release, break, doctor; see kunci --help"}};
     for (const auto& [arguments, message] : cases)
         EXPECT_EQ(refusal_of(arguments), "kunci: " + message + '\n');
 }
@@ -157,24 +162,56 @@ TEST(CommandLine, names_its_option_for_the_timeout_of_flock) {
               "kunci: status does not know the option -w; see kunci status --help\n");
 }
 
-TEST(CommandLine, gives_help_however_it_is_asked_for) {
-    const auto help = [](const Arguments& arguments) {
-        const Result result = result_of(Program{arguments, {}});
-        EXPECT_EQ(result.exit_code, 0) << result.err;
-        return result.out;
-    };
-    EXPECT_TRUE(contains(help({"--help"}), "doctor"));
-    EXPECT_EQ(help({"help"}), help({"--help"}));
-    EXPECT_TRUE(contains(help({"run", "--help"}), "--once-per"));
-    EXPECT_EQ(help({"help", "run"}), help({"run", "--help"}));
-    EXPECT_TRUE(help({"--version"}).starts_with("kunci "));
+/// Expects success, and returns the output.
+std::string answer_to(const Arguments& arguments) {
+    const Result result = result_of(Program{arguments, {.url = "unix:///there/is/no/socket"}});
+    EXPECT_EQ(result.exit_code, 0) << ::testing::PrintToString(arguments) << result.err;
+    return result.out;
+}
+
+TEST(CommandLine, gives_help_and_version_in_every_position) {
+    const std::string version = answer_to({"--version"});
+    EXPECT_TRUE(version.starts_with("kunci ")) << version;
+    EXPECT_PRED2(contains, answer_to({"--help"}), "Subcommands:");
+    // One word for each option, so that any gap is a position. The subcommand is the second word.
+    for (const Arguments& line :
+         {Arguments{"--ttl=5s", "run", "k", "--shared"}, Arguments{"--json", "status", "a", "b"},
+          Arguments{"--token=t", "release", "k"}, Arguments{"-y", "break", "--all"},
+          Arguments{"--key-prefix=a:", "doctor", "--json"}}) {
+        const std::string help = answer_to({line[1], "--help"});
+        EXPECT_PRED2(contains, help, "Usage: kunci " + line[1]);
+        for (const std::string flag : {"--help", "-h", "--version"}) {
+            for (std::ptrdiff_t at = 0; at <= std::ssize(line); ++at) {
+                Arguments arguments = line;
+                arguments.insert(arguments.begin() + at, flag);
+                EXPECT_EQ(answer_to(arguments), flag == "--version" ? version : help)
+                    << ::testing::PrintToString(arguments);
+            }
+        }
+    }
+}
+
+TEST(CommandLine, leaves_the_options_of_the_job_alone) {
+    const RedisServer server;
+    const Arguments job{"printf", "%s|", "--version", "-h", "--", "--ttl", "-c"};
+    Arguments without_dashes{"run", "k"};
+    without_dashes.insert(without_dashes.end(), job.begin(), job.end());
+    for (const Arguments& arguments : {run_arguments("k", {}, job), without_dashes})
+        EXPECT_EQ(kunci_on(server, arguments).out, "--version|-h|--|--ttl|-c|");
+}
+
+TEST(CommandLine, refuses_a_second_value_for_an_option) {
+    EXPECT_EQ(refusal_of({"--ttl=5s", "run", "k", "--ttl", "6s", "--", "true"}),
+              "kunci: --ttl is given more than once\n");
+    EXPECT_EQ(refusal_of({"run", "k", "-c", "true", "--command", "false"}),
+              "kunci: --command is given more than once\n");
 }
 
 TEST(CommandLine, has_help_that_fits_a_terminal) {
     for (const Arguments& arguments :
-         {Arguments{"help"}, Arguments{"help", "run"}, Arguments{"help", "status"},
-          Arguments{"help", "release"}, Arguments{"help", "break"}, Arguments{"help", "doctor"}}) {
-        const std::string help = result_of(Program{arguments, {}}).out;
+         {Arguments{"-h"}, Arguments{"run", "-h"}, Arguments{"status", "-h"}, Arguments{"release", "-h"},
+          Arguments{"break", "-h"}, Arguments{"doctor", "-h"}}) {
+        const std::string help = answer_to(arguments);
         EXPECT_PRED2(contains, help, "man kunci");
         std::istringstream lines{help};
         for (std::string line; std::getline(lines, line);) EXPECT_LE(line.size(), 80U) << line;
@@ -182,7 +219,7 @@ TEST(CommandLine, has_help_that_fits_a_terminal) {
 }
 
 TEST(CommandLine, has_help_that_explains_options_in_the_usual_words) {
-    std::istringstream words{result_of(Program{{"help", "run"}, {}}).out};
+    std::istringstream words{answer_to({"run", "--help"})};
     std::string help;
     for (std::string word; words >> word;) help += word + ' ';
     for (const char* part : {"--tls-key-file FILE Private key of the client certificate ",

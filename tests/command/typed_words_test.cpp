@@ -111,7 +111,6 @@ TEST_F(TypedWords, reach_the_keys_of_status_release_and_break) {
 TEST_F(TypedWords, of_any_option_never_swallow_the_next_word) {
     for (const std::string& subcommand : completions({})) {
         for (const std::string& name : completions({subcommand})) {
-            if (name == "--help") continue;
             for (const Arguments& given :
                  {Arguments{name + '='}, Arguments{name}, option(name, odd_text())}) {
                 // The last option is refused by its name, unless the option before it has taken it for its value.
@@ -127,11 +126,37 @@ TEST_F(TypedWords, of_any_option_never_swallow_the_next_word) {
     }
 }
 
+TEST_F(TypedWords, in_any_order_get_an_answer_or_an_error_without_the_password) {
+    const Arguments others{
+        "--", "-h", "--help", "--version", "-c", "-y", "k", "5s", "90", "s", "unix://:sesame@/no/socket"};
+    const auto one_of = [this](const Arguments& words) { return words[random_() % words.size()]; };
+    for (const std::string& subcommand : completions({})) {
+        Arguments options = completions({subcommand});
+        // The first two never end, and the third could name a server that is not the test's.
+        for (const char* each : {"--watch", "--restart", "--redis"}) std::erase(options, each);
+        for (int round = 0; round < 80; ++round) {
+            std::vector<Arguments> groups{{subcommand}};
+            for (auto left = random_() % 3; left > 0; --left) groups.push_back({one_of(others)});
+            if (random_() % 2 == 0) groups.push_back({one_of(options)});
+            const std::string value = random_() % 2 == 0 ? odd_text() : one_of(others);
+            if (random_() % 2 == 0) groups.push_back(option(one_of(options), value));
+            const Arguments arguments = shuffled(groups);
+            const Result result = result_of(Program{arguments, {.url = "unix:///there/is/no/socket"}});
+            SCOPED_TRACE(::testing::PrintToString(arguments) + result.err);
+            EXPECT_PRED2(contains, " 0 1 64 69 ", ' ' + std::to_string(result.exit_code) + ' ');
+            if (result.exit_code != 64) continue;
+            EXPECT_TRUE(result.err.starts_with("kunci: "));
+            EXPECT_FALSE(contains(result.err, "sesame"));
+        }
+    }
+}
+
 TEST_F(TypedWords, that_are_no_number_time_or_truth_are_refused_by_name) {
     for (const char* name :
          {"--ttl", "--once-per", "--max-hold", "--operation-timeout", "--limit", "--busy-exit-code",
           "--acknowledged-by", "--shared", "--no-fencing", "--tls-dangerously-accept-anybody"}) {
-        for (const char* text : {"", " ", "{}", "[1]", "1 2", "1x", "-5", "run"}) {
+        for (const char* text :
+             {"", " ", "{}", "[1]", "1 2", "1x", "-5", "run", "0xa", "+10", " 10", "t", "yes", "enable"}) {
             const Result result = result_of(
                 Program{server_, {"run", std::string{name} + '=' + text, "30s", "--", "echo", "ran"}});
             EXPECT_EQ(result.exit_code, 64) << name << '=' << text;
@@ -146,11 +171,13 @@ TEST_F(TypedWords, that_are_no_number_time_or_truth_are_refused_by_name) {
 
 TEST_F(TypedWords, keep_their_meaning_as_numbers_and_as_values_of_flags) {
     server_.command({"SET", "lock:k", "taken", "EX", "600"});
-    for (const char* ten : {"10", "010", "+10", "0xa", " 10"})
+    for (const char* ten : {"10", "010"})
         EXPECT_EQ(kunci_on(server_, {"run", "k", "--busy-exit-code", ten, "true"}).exit_code, 10) << ten;
-    for (const char* no : {"--json=false", "--json=0", "--json=No"})
-        EXPECT_EQ(kunci_on(server_, {"status", "a", no}).out, "a: free\n");
-    EXPECT_TRUE(kunci_on(server_, {"status", "a", "--json=yes"}).out.starts_with('{'));
+    EXPECT_EQ(kunci_on(server_, {"status", "a", "--json=false"}).out, "a: free\n");
+    EXPECT_TRUE(kunci_on(server_, {"status", "a", "--json=true"}).out.starts_with('{'));
+    EXPECT_EQ(
+        kunci_on(server_, {"run", "a", "--no-fencing=false", "printenv", "KUNCI_FENCING_TOKEN"}).exit_code,
+        0);
     EXPECT_EQ(kunci_on(server_, {"run", "a", "--label=--ttl", "-c=echo ran"}).out, "ran\n");
 }
 

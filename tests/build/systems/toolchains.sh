@@ -100,7 +100,6 @@ add_test_libraries() { # PREFIX
     add_googletest "$1"
     add_asio "$1"
     add_headers "$1" catch2/catch.hpp bookworm:catch2
-    add_headers "$1" CLI/CLI.hpp trixie:libcli11-dev
     add_headers "$1" nlohmann/json.hpp trixie:nlohmann-json3-dev
 }
 
