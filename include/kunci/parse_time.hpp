@@ -3,15 +3,12 @@
 #include <kunci/detail/algo.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/detail/saved_text.hpp>
-#include <kunci/detail/whole_number.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <array>
 #include <chrono>
 #include <cmath>
-#include <cstdint>
-#include <cstdlib>
 #include <optional>
 #include <ratio>
 #include <stdexcept>
@@ -53,9 +50,7 @@ class TimeParser {
             const std::optional<Duration> unit = take_unit();
             if (!number || !unit || *unit >= last_unit) return std::nullopt;
             // Dividing last keeps 0.1 s exact.
-            const long double product = number->digits * static_cast<long double>(unit->count());
-            const long double power = std::pow(10.0L, static_cast<long double>(std::abs(number->exponent)));
-            nanoseconds += number->exponent < 0 ? product / power : product * power;
+            nanoseconds += number->digits * static_cast<long double>(unit->count()) / number->divisor;
             last_unit = *unit;
         } while (!rest_.empty());
         if (std::isnan(nanoseconds)) return std::nullopt;
@@ -65,7 +60,7 @@ class TimeParser {
   private:
     struct Number {
         long double digits = 0;
-        std::int64_t exponent = 0;  ///< Of ten.
+        long double divisor = 1;
     };
 
     std::string_view take(std::string_view characters) {
@@ -74,9 +69,9 @@ class TimeParser {
         return taken;
     }
 
-    /// Consumes one of `characters`, if it comes next.
-    bool skip(std::string_view characters) {
-        const bool is_next = rest_.find_first_of(characters) == 0;
+    /// Consumes `character`, if it comes next.
+    bool skip(char character) {
+        const bool is_next = rest_.starts_with(character);
         if (is_next) rest_.remove_prefix(1);
         return is_next;
     }
@@ -84,16 +79,10 @@ class TimeParser {
     std::optional<Number> take_number() {
         constexpr std::string_view digits = "0123456789";
         const std::string whole{take(digits)};
-        const std::string fraction{skip(".") ? take(digits) : ""};
+        const std::string fraction{skip('.') ? take(digits) : ""};
         if (whole.empty() && fraction.empty()) return std::nullopt;
-        Number number{.exponent = -static_cast<std::int64_t>(fraction.size())};
+        Number number{.divisor = std::pow(10.0L, static_cast<long double>(fraction.size()))};
         for (const char digit : whole + fraction) number.digits = number.digits * 10 + (digit - '0');
-        if (!skip("eE")) return number;
-        const int sign = rest_.starts_with('-') ? -1 : 1;
-        skip("+-");
-        const std::optional<int> exponent = whole_number<int>(take(digits));
-        if (!exponent || *exponent > 308) return std::nullopt;  // the range of a double
-        number.exponent += std::int64_t{sign} * *exponent;
         return number;
     }
 

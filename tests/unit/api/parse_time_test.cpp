@@ -37,12 +37,10 @@ TEST(ParseTime, reads_fractions_exactly) {
         ASSERT_EQ(parse_time(text), TimeSpan{7s + each * 1ms}) << text;
     }
     EXPECT_EQ(parse_time(".5m"), TimeSpan{30s});
-    EXPECT_EQ(parse_time("1e-05s"), TimeSpan{10us});
-    EXPECT_EQ(parse_time("1.5E+3ms"), TimeSpan{1500ms});
 }
 
 TEST(ParseTime, takes_what_is_too_long_as_unlimited) {
-    EXPECT_EQ(parse_time("1e300w"), (TimeSpan::max)());
+    EXPECT_EQ(parse_time("1000000000000w"), (TimeSpan::max)());
     EXPECT_EQ(parse_time(std::string(6000, '9') + 's'), (TimeSpan::max)());
 }
 
@@ -53,7 +51,7 @@ TEST(ParseTime, ignores_what_a_file_leaves_around_it) {
 
 TEST(ParseTime, refuses_text_unless_each_number_has_a_smaller_unit_than_the_last) {
     for (const char* text : {"", " ", "s", ".s", "1h30", "1m1h", "1s1s", "-5s", "1h-5m", "5 parsecs", "infs",
-                             "nans", "1M", "1es", "1e+-1s", "1e999s"}) {
+                             "nans", "1M", "1e3s", "1e-05s", "1.5E+3ms"}) {
         EXPECT_TRUE(refusal_of_time(text).ends_with("is no time; expected one like 500ms, 30s, 5m, 1h30m"))
             << text;
     }
