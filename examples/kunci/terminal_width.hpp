@@ -46,31 +46,22 @@ inline constexpr std::size_t narrowest_line = least_indent + narrowest_text;
     return text.substr(0, size);
 }
 
-/// Returns the columns of one character by the system's tables, or nothing if they do not have it. Keys and labels are
-/// UTF-8 whatever the user's locale is.
-[[nodiscard]] inline std::optional<std::size_t> width_by_system(std::string_view character) {
-    static const locale_t utf8 = ::newlocale(LC_CTYPE_MASK, "C.UTF-8", nullptr);
-    if (utf8 == nullptr) return std::nullopt;
-    const locale_t before = ::uselocale(utf8);
-    wchar_t code = 0;
-    mbstate_t state{};
-    const int columns = ::mbrtowc(&code, character.data(), character.size(), &state) == character.size()
-                            ? ::wcwidth(code)
-                            : -1;
-    ::uselocale(before);
-    return columns < 0 ? std::nullopt : std::optional{static_cast<std::size_t>(columns)};
-}
-
-/// Returns the columns that UTF-8 text takes on a terminal.
+/// Returns the columns that text takes on a terminal. Keys and labels are UTF-8 whatever the user's locale is.
 [[nodiscard]] inline std::size_t width(std::string_view text) {
+    static const locale_t utf8 = ::newlocale(LC_CTYPE_MASK, "C.UTF-8", nullptr);
+    const locale_t before = ::uselocale(utf8);
     std::size_t columns = 0;
     while (!text.empty()) {
         const std::string_view character = first_character(text);
         text.remove_prefix(character.size());
-        // In doubt a long character is wide, as East Asian scripts and emoji are. A line that is too short does no harm.
-        columns +=
-            character.size() == 1 ? 1 : width_by_system(character).value_or(character.size() > 2 ? 2 : 1);
+        wchar_t code = 0;
+        mbstate_t state{};
+        const bool is_valid =
+            ::mbrtowc(&code, character.data(), character.size(), &state) == character.size();
+        const int known = character.size() == 1 ? 1 : is_valid ? ::wcwidth(code) : -1;
+        columns += known < 0 ? 2 : static_cast<std::size_t>(known);  // most likely a new emoji
     }
+    ::uselocale(before);
     return columns;
 }
 
