@@ -103,7 +103,7 @@ end
 return -1
 )lua");
 
-/// Replaces a value by a mark, which every release of kunci takes for another's lock. The mark expires by itself, so the
+/// Replaces a value by a mark, which every client takes for another's lock. The mark expires by itself, so the
 /// caller may die at any time.
 inline constexpr Script break_string{
     break_string_text, "86e659c6b28b6911c46b951876ddc9af8071a31d", 1, {Reply::Kind::integer}};
