@@ -49,7 +49,7 @@ class ErrorOutput {
             if (ready < 0 && errno == EINTR) continue;
             if (ready <= 0) return;
             // A pipe that is ready takes so much without blocking.
-            const std::size_t size = (std::min)(pending_.size(), std::size_t{PIPE_BUF});
+            const std::size_t size = std::min(pending_.size(), std::size_t{PIPE_BUF});
             const ssize_t written = ::write(STDERR_FILENO, pending_.data(), size);
             if (written > 0) {
                 pending_.erase(pending_.begin(), pending_.begin() + written);

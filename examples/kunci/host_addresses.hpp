@@ -42,7 +42,7 @@ struct HostAddress {
     std::vector<HostAddress> all;
     for (std::size_t i = 0; i < found.size(); ++i) {
         const HostAndPort& host = url.hosts[i];
-        const std::size_t taken = (std::min)(found[i].endpoints.size(), most_addresses / found.size());
+        const std::size_t taken = std::min(found[i].endpoints.size(), most_addresses / found.size());
         if (taken == 0) all.push_back({{host, host.host}, Error{found[i].code, found[i].error}});
         for (std::size_t j = 0; j < taken; ++j) {
             const HostAndPort address{found[i].endpoints[j].numeric_host(), host.port};

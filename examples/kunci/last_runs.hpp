@@ -54,7 +54,7 @@ inline void write_last_runs(Record& record, ServerSet& servers, const LastRuns& 
                         {"began_at", run.began_at.count()},
                         {"next_at", run.next_at.count()},
                         {"exit_code", run.exit_code ? Json(*run.exit_code) : Json{}}});
-        last_due = (std::max)(last_due, run.next_at);
+        last_due = std::max(last_due, run.next_at);
     }
     record.write(servers, {{"runs", list}}, last_due - this_moment() + last_run_kept, haste);
 }

@@ -44,7 +44,7 @@ struct LockState : LockStatus {
     [[nodiscard]] State shown_state() const {
         return state == State::foreign && !never_ends() ? State::held : state;
     }
-    [[nodiscard]] bool never_ends() const { return time_left == (milliseconds::max)(); }
+    [[nodiscard]] bool never_ends() const { return time_left == milliseconds::max(); }
     /// Returns what the history says about the current holder.
     [[nodiscard]] std::optional<History::Holder> recorded_holder() const { return history.holder_of(*this); }
     [[nodiscard]] std::optional<Leftover> leftover() const {
@@ -66,7 +66,7 @@ struct LockState : LockStatus {
 [[nodiscard]] inline std::int64_t last_fencing_token(const Copies& counter) {
     std::int64_t last = 0;
     for (const Copy& copy : counter.found)
-        last = (std::max)(last, number_or_zero<std::int64_t>(copy.value.value_or("")));
+        last = std::max(last, number_or_zero<std::int64_t>(copy.value.value_or("")));
     return last;
 }
 

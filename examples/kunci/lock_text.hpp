@@ -51,7 +51,7 @@ struct Age {
 };
 
 [[nodiscard]] inline std::optional<Age> age_of(const LockState& lock) {
-    const auto until_now = [](Moment since, Moment now) { return (std::max)(now - since, milliseconds{0}); };
+    const auto until_now = [](Moment since, Moment now) { return std::max(now - since, milliseconds{0}); };
     if (const auto holder = lock.recorded_holder())
         return Age{until_now(holder->since, this_moment()), holder->is_exact ? "" : "at least"};
     if (lock.state != State::held || lock.is_shared() || lock.fencing_token <= 0) return std::nullopt;
@@ -186,7 +186,7 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
     for (const LockHolder& each : holders.list) {
         list.push_back(
             {{"label", each.label.empty() ? Json{} : Json(each.label)},
-             {"ttl_ms", each.time_left == (milliseconds::max)() ? Json{} : Json(each.time_left.count())}});
+             {"ttl_ms", each.time_left == milliseconds::max() ? Json{} : Json(each.time_left.count())}});
     }
     Json fields{{"shared", holders.shared},
                 {"limit", holders.limit ? Json(*holders.limit) : Json{}},

@@ -24,7 +24,7 @@ namespace kunci::command {
 [[nodiscard]] inline bool ends_with_name(std::string_view text, std::string_view names, bool is_flag) {
     constexpr std::size_t longest_name = 16;
     text = text.substr(0, text.find_last_not_of(" \t\r\n'\"") + 1);
-    for (std::size_t size = 1; size <= (std::min)(text.size(), longest_name); ++size) {
+    for (std::size_t size = 1; size <= std::min(text.size(), longest_name); ++size) {
         const std::string_view end = text.substr(text.size() - size);
         if (end.starts_with('-') == is_flag && detail::is_among(end, names)) return true;
     }

@@ -61,7 +61,7 @@ struct RunOptions {
 
     /// Whether to keep a `History`. With --no-fencing, users expect no key besides the lock.
     [[nodiscard]] bool keeps_history() const {
-        return warn_after ? *warn_after != (TimeSpan::max)() : lock.fencing;
+        return warn_after ? *warn_after != TimeSpan::max() : lock.fencing;
     }
 };
 

@@ -127,7 +127,7 @@ return 1
     [[nodiscard]] static Moment written_at(const Json& document, const Copy& copy) {
         if (copy.is_new) return moment_at(copy.read_at);
         // Without an expiry, as after a migration that dropped it, only the writer's clock is left.
-        if (copy.left == (milliseconds::max)()) return Moment{number_of(document, "written_at").value_or(0)};
+        if (copy.left == milliseconds::max()) return Moment{number_of(document, "written_at").value_or(0)};
         return moment_at(copy.read_at) -
                (milliseconds{number_of(document, "ttl_ms").value_or(0)} - copy.left);
     }

@@ -26,7 +26,7 @@ struct LastRun {
 /// How early a firing may come. Half a period separates a late firing from the next one best. Two hours cover
 /// daylight saving time, and more would let a daily job run again in another time zone.
 [[nodiscard]] inline milliseconds leeway(milliseconds period) {
-    return (std::min)(period / 2, milliseconds{std::chrono::hours{2}});
+    return std::min(period / 2, milliseconds{std::chrono::hours{2}});
 }
 
 /// True if the server's clock was set back since the run. Waiting for `next_at` could then take years.
@@ -52,8 +52,8 @@ struct LastRun {
     if (fired_at < last->next_at) return last->next_at;  // a retry
     const Moment on_schedule = last->next_at + period - period / 100;
     const milliseconds delay = fired_at - last->next_at;
-    if (delay % period <= 2 * leeway(period)) return (std::max)(on_schedule, after_leeway);
-    return (std::max)(on_schedule + delay / period * period, fired_at + period / 2);
+    if (delay % period <= 2 * leeway(period)) return std::max(on_schedule, after_leeway);
+    return std::max(on_schedule + delay / period * period, fired_at + period / 2);
 }
 
 }  // namespace kunci::command

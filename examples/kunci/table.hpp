@@ -76,7 +76,7 @@ class Table {
         for (const Row& row : rows_) {
             for (std::size_t i = 0; i < count; ++i) {
                 const std::size_t cell = width(row[i]);
-                if (cell <= cap || i + 1 == count) widths[i] = (std::max)(widths[i], (std::min)(cell, cap));
+                if (cell <= cap || i + 1 == count) widths[i] = std::max(widths[i], std::min(cell, cap));
             }
         }
         return widths;

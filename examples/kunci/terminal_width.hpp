@@ -35,7 +35,7 @@ inline constexpr std::size_t narrowest_line = least_indent + narrowest_text;
 [[nodiscard]] inline LineWidth width_of_stdout() {
     winsize size{};
     if (::ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_col == 0) return std::nullopt;
-    return (std::max)(std::size_t{size.ws_col}, narrowest_line);
+    return std::max(std::size_t{size.ws_col}, narrowest_line);
 }
 
 /// Returns the first character of UTF-8 text. REQUIRES: `text` is not empty.
@@ -88,7 +88,7 @@ inline constexpr std::size_t narrowest_line = least_indent + narrowest_text;
         const std::string_view word = text.substr(at, text.find(' ', at) - at);
         at += word.size() + 1;
         if (width(line) + width(word) > *limit) {
-            const bool fits_behind_lead = width(lead) + (std::max)(width(word), narrowest_text) <= *limit;
+            const bool fits_behind_lead = width(lead) + std::max(width(word), narrowest_text) <= *limit;
             begin_line(fits_behind_lead ? width(lead) : least_indent);
         }
         for (std::string_view rest = word; !rest.empty();) {

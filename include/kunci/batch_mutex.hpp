@@ -144,7 +144,7 @@ class BatchMutex {
         Waiter(BatchMutex& of, detail::WaitingThread& caller, TimeSpan wait)
             : mutex{of},
               thread{caller},
-              longest_sleep{(std::max)(wait.value() / 100, of.options_.retry_interval.value())},
+              longest_sleep{std::max(wait.value() / 100, of.options_.retry_interval.value())},
               deadline{saturating_add(of.clock_.now(), wait)},
               lock{of.mutex_},
               ticket{++of.last_ticket_} {
@@ -161,7 +161,7 @@ class BatchMutex {
 
         void sleep() {
             lock.unlock();
-            thread.sleep_until((std::min)(deadline, saturating_add(mutex.clock_.now(), longest_sleep)));
+            thread.sleep_until(std::min(deadline, saturating_add(mutex.clock_.now(), longest_sleep)));
             lock.lock();
         }
 
@@ -268,11 +268,11 @@ class BatchMutex {
 
     /// Waits in the client, and makes all waiters a batch. Returns false if the lock has stayed busy.
     [[nodiscard]] bool acquire_for_all(Waiter& me, IfHeld if_held) {
-        const bool has_limit = me.deadline != (TimePoint::max)();
+        const bool has_limit = me.deadline != TimePoint::max();
         acquirer_ = &me;
         me.lock.unlock();
         Tenure granted =
-            acquire(has_limit ? saturating_until(clock_.now(), me.deadline) : (Duration::max)(), if_held);
+            acquire(has_limit ? saturating_until(clock_.now(), me.deadline) : Duration::max(), if_held);
         me.lock.lock();
         acquirer_ = nullptr;
         if (!granted) return false;

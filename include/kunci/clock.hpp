@@ -162,7 +162,7 @@ class SystemClock final : public Clock {
     bool watch_until(Wakeup& wakeup, TimePoint until) override {
         const Duration before = suspended();
         for (TimePoint now = this->now(); now < until; now = this->now()) {
-            if (wakeup.wait_for((std::min)(saturating_until(now, until), poll_interval))) return false;
+            if (wakeup.wait_for(std::min(saturating_until(now, until), poll_interval))) return false;
             if (suspended() - before > shortest_suspend) return true;
         }
         return false;

@@ -211,7 +211,7 @@ class DistributedMutex {
     [[nodiscard]] bool wait_as(Mode mode, TimeSpan limit) {
         Rounds::end();
         Rounds rounds{clock_};
-        return try_with(options_of(mode, (std::max)(limit, TimeSpan{})), rounds);
+        return try_with(options_of(mode, std::max(limit, TimeSpan{})), rounds);
     }
 
     void unlock_as(Mode mode) noexcept {
@@ -244,7 +244,7 @@ class DistributedMutex {
     /// last for the work.
     [[nodiscard]] Duration longest_wait(const Rounds& rounds) const {
         Duration longest = std::min<Duration>(rounds.time_since_back_off(), std::chrono::seconds{10});
-        if (options_.wait_timeout != TimeSpan{}) longest = (std::min)(longest, options_.wait_timeout.value());
+        if (options_.wait_timeout != TimeSpan{}) longest = std::min(longest, options_.wait_timeout.value());
         const auto runs_down = [&](const Tenure& each) {
             if (!each.options.auto_refresh) return each.guard.remaining() / 10 < longest;
             return each.options.max_hold && each.options.max_hold->value() / 10 < longest;
@@ -344,7 +344,7 @@ class DistributedMutex {
     /// Returns a reader's tenure, if other threads have unlocked for all that are left.
     [[nodiscard]] std::shared_ptr<Tenure> take_spare() noexcept {
         const std::lock_guard lock{mutex_};
-        spare_ = (std::min)(spare_, readers());
+        spare_ = std::min(spare_, readers());
         if (spare_ == 0 || spare_ < readers()) return nullptr;
         --spare_;
         return remove(*std::ranges::find_if(owned_, &Owned::is_reader));

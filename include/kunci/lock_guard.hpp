@@ -78,7 +78,7 @@ class LockGuard {
     /// Returns the time until which the lock is certainly held, on the client's clock. Each successful
     /// refresh moves it forward.
     [[nodiscard]] TimePoint valid_until() const {
-        return tenure_ ? tenure_->valid_until() : (TimePoint::min)();
+        return tenure_ ? tenure_->valid_until() : TimePoint::min();
     }
 
     /// Returns a token that is stopped when the lock is lost. A release does not stop it. Throws only

@@ -230,7 +230,7 @@ class LockOperations {
             std::disjunction_v<std::is_invocable<Work&, std::stop_token, const LockGuard&>,
                                std::is_invocable<Work&, std::stop_token>>,
             "kunci: a leader's work must take a std::stop_token, and may take a const LockGuard& after it");
-        options.wait_timeout = (TimeSpan::max)();
+        options.wait_timeout = TimeSpan::max();
         while (std::optional<LockGuard> guard = lock_unless_cancelled(key, options)) {
             serve_term(*guard, options.cancel, work);
             if (options.cancel.stop_requested() || release_and_find_lost(*guard) == nullptr) return;

@@ -31,7 +31,7 @@ class LockToken {
     /// of the lease is unknown until the first refresh. Throws `std::invalid_argument` if either string is
     /// empty, or if the key is longer than `max_key_length`.
     LockToken(std::string_view lock_key, std::string_view token)
-        : LockToken{LockKey::from_complete(lock_key), token, (TimePoint::min)()} {}
+        : LockToken{LockKey::from_complete(lock_key), token, TimePoint::min()} {}
 
     /// Creates a token whose lease ends at `valid_until`. Throws `std::invalid_argument` if `token` is empty.
     LockToken(LockKey lock_key, std::string_view token, TimePoint valid_until)

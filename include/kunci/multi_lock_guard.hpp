@@ -50,9 +50,7 @@ class MultiLockGuard {
     [[nodiscard]] Duration remaining() const { return locks_ ? locks_->remaining() : Duration::zero(); }
 
     /// Returns the time until which all locks are certainly held, on the client's clock.
-    [[nodiscard]] TimePoint valid_until() const {
-        return locks_ ? locks_->valid_until() : (TimePoint::min)();
-    }
+    [[nodiscard]] TimePoint valid_until() const { return locks_ ? locks_->valid_until() : TimePoint::min(); }
 
     /// Returns a token that is stopped when any of the locks is lost. See `LockGuard::stop_token()`.
     [[nodiscard]] std::stop_token stop_token() const {

@@ -41,9 +41,9 @@ class TimeParser {
 
     /// Returns nothing for invalid text.
     [[nodiscard]] std::optional<TimeSpan> parse() {
-        if (rest_ == "unlimited") return (TimeSpan::max)();
+        if (rest_ == "unlimited") return TimeSpan::max();
         if (rest_ == "0") return TimeSpan{};
-        Duration last_unit = (Duration::max)();
+        Duration last_unit = Duration::max();
         long double nanoseconds = 0;
         do {
             const std::optional<Number> number = take_number();

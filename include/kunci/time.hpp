@@ -56,10 +56,8 @@ class TimeSpan {
     // These come first, or clang 14 cannot use them in a constant expression.
     static constexpr Duration from_floating(long double ns) {
         if (ns != ns) throw std::invalid_argument("kunci: a duration is not a number");
-        if (ns >= static_cast<long double>((std::numeric_limits<Duration::rep>::max)()))
-            return (Duration::max)();
-        if (ns <= static_cast<long double>((std::numeric_limits<Duration::rep>::min)()))
-            return (Duration::min)();
+        if (ns >= static_cast<long double>(std::numeric_limits<Duration::rep>::max())) return Duration::max();
+        if (ns <= static_cast<long double>(std::numeric_limits<Duration::rep>::min())) return Duration::min();
         const auto whole = static_cast<Duration::rep>(ns);
         return Duration{static_cast<long double>(whole) < ns ? whole + 1 : whole};
     }
@@ -72,11 +70,10 @@ class TimeSpan {
         } else {
             // Where long double is only a double, as on Apple's Arm, the estimate can be this much too small.
             constexpr Duration::rep error = std::numeric_limits<long double>::digits < 64 ? 8192 : 0;
-            constexpr auto most =
-                static_cast<long double>((std::numeric_limits<Duration::rep>::max)() - error);
+            constexpr auto most = static_cast<long double>(std::numeric_limits<Duration::rep>::max() - error);
             const long double estimate = static_cast<long double>(d.count()) * Factor::num / Factor::den;
-            if (estimate >= most) return (Duration::max)();
-            if (estimate <= -most) return (Duration::min)();
+            if (estimate >= most) return Duration::max();
+            if (estimate <= -most) return Duration::min();
             if constexpr (std::integral<Rep> && Factor::num != 1 && Factor::den != 1) {
                 // Divides first. With a tick such as 1/60 s, count times numerator overflows too early.
                 const std::chrono::duration<Rep, Period> rest{static_cast<Rep>(d.count() % Factor::den)};
@@ -96,7 +93,7 @@ class TimeSpan {
     constexpr TimeSpan(std::chrono::duration<Rep, Period> d) : value_{saturate(d)} {}  // NOLINT: implicit
 
     /// Returns the longest span, about 292 years. As a timeout it means no limit.
-    static constexpr TimeSpan(max)() { return TimeSpan{(Duration::max)()}; }
+    static constexpr TimeSpan max() { return TimeSpan{Duration::max()}; }
 
     /// Returns the span in nanoseconds.
     [[nodiscard]] constexpr Duration value() const { return value_; }
@@ -127,15 +124,15 @@ inline constexpr Duration longest_ttl = std::chrono::hours{24} * 365 * 100;
 
 /// Returns `at + d`, clamped to the range of `TimePoint`.
 [[nodiscard]] constexpr TimePoint saturating_add(TimePoint at, Duration d) {
-    if (d > Duration::zero() && at > (TimePoint::max)() - d) return (TimePoint::max)();
-    if (d < Duration::zero() && at < (TimePoint::min)() - d) return (TimePoint::min)();
+    if (d > Duration::zero() && at > TimePoint::max() - d) return TimePoint::max();
+    if (d < Duration::zero() && at < TimePoint::min() - d) return TimePoint::min();
     return at + d;
 }
 
 /// Returns `end - start`, clamped to the range from 0 to `Duration::max()`.
 [[nodiscard]] constexpr Duration saturating_until(TimePoint start, TimePoint end) {
     if (end <= start) return Duration::zero();
-    if (start < TimePoint{} && end > (TimePoint::max)() + start.time_since_epoch()) return (Duration::max)();
+    if (start < TimePoint{} && end > TimePoint::max() + start.time_since_epoch()) return Duration::max();
     return end - start;
 }
 

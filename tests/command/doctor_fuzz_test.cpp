@@ -100,8 +100,7 @@ class RandomReplies {
         if (kind == 2) return Reply::error(word());
         if (kind == 3) return Reply::string(word());
         if (kind == 4)
-            return Reply::integer(
-                one_of(std::array<std::int64_t, 4>{0, 1, (Limits::min)(), (Limits::max)()}));
+            return Reply::integer(one_of(std::array<std::int64_t, 4>{0, 1, Limits::min(), Limits::max()}));
         std::vector<Reply> elements;
         for (auto left = random_() % 5; left > 0; --left) elements.push_back(any(depth - 1));
         return Reply::array(elements);

@@ -218,7 +218,7 @@ TEST(Run, waits_as_long_as_it_was_told_whatever_happens_meanwhile) {
     EXPECT_EQ(program.exit_code(), 75);
     const nanoseconds took = std::chrono::steady_clock::now() - start;
     EXPECT_GE(took, nanoseconds{4s});
-    EXPECT_LT(took, (std::max)(restarted, nanoseconds{4200ms}) + slack);
+    EXPECT_LT(took, std::max(restarted, nanoseconds{4200ms}) + slack);
     EXPECT_EQ(program.out(), "");
 }
 

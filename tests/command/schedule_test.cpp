@@ -92,8 +92,8 @@ TEST(Schedule, keeps_its_limits_however_often_the_job_fires) {
             for (std::size_t i = 1; i < runs.size(); ++i) {
                 ASSERT_GE(runs[i] - runs[i - 1], period / 2);
                 // No firing is skipped once a whole period has passed.
-                ASSERT_LE(runs[i], *std::ranges::lower_bound(
-                                       firings, (std::min)(runs[i - 1] + period, firings.back())));
+                ASSERT_LE(runs[i],
+                          *std::ranges::lower_bound(firings, std::min(runs[i - 1] + period, firings.back())));
             }
         }
     }

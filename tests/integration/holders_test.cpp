@@ -65,7 +65,7 @@ TEST_F(Holders, names_the_holder_of_an_ordinary_lock) {
               (LockHolders{.locked = true, .limit = 1, .count = 1, .list = holders.list, .waiters = 0}));
 
     server_.command({"SET", "lock:k", token_});
-    EXPECT_EQ(locks_.holders("k").list, (std::vector<LockHolder>{{"", (std::chrono::milliseconds::max)()}}));
+    EXPECT_EQ(locks_.holders("k").list, (std::vector<LockHolder>{{"", std::chrono::milliseconds::max()}}));
 }
 
 TEST_F(Holders, lists_those_that_share_and_tells_the_lowest_limit) {
@@ -199,7 +199,7 @@ TEST_F(Holders, has_a_script_that_tells_no_token_and_a_twin_that_agrees) {
         Command command{words[0]};
         for (std::size_t i = 1; i < words.size(); ++i) command.add(words[i]);
         Reply real = server_.command(words);
-        EXPECT_EQ(model.execute(command, (Deadline::max)()).reply(), real);
+        EXPECT_EQ(model.execute(command, Deadline::max()).reply(), real);
         return real;
     };
     const std::string script{scripts::holders.text};

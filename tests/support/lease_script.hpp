@@ -46,7 +46,7 @@ class LeaseScript {
 
     /// Lets the time pass for which the lease waits though it is decided.
     void wait_for_stragglers() {
-        now = (std::max)(now, lease.wake_at());
+        now = std::max(now, lease.wake_at());
         lease.on_time(now);
     }
 

@@ -44,7 +44,7 @@ class ManualNodes final : public kunci::detail::AsyncNodes {
             }
             ended_.push_back(
                 {each->tag, hangs ? Fault::maybe_executed("no answer", Errc::no_answer)
-                                  : servers[each->node].connect().execute(each->command, (Deadline::max)())});
+                                  : servers[each->node].connect().execute(each->command, Deadline::max())});
             each = in_flight.erase(each);
         }
     }
@@ -141,8 +141,8 @@ class LoopBench {
     void pass(Duration time) {
         const TimePoint end = clock.now() + time;
         for (settle(); clock.now() < end; settle()) {
-            TimePoint next = (std::min)(wake_at, end);
-            for (const auto& each : nodes.in_flight) next = (std::min)(next, each.deadline);
+            TimePoint next = std::min(wake_at, end);
+            for (const auto& each : nodes.in_flight) next = std::min(next, each.deadline);
             clock.advance_to(next);
         }
     }

@@ -190,8 +190,8 @@ void break_selected(const ServerSet& servers, const std::vector<LockStatus>& loc
     for (const Entry& each : entries) {
         const bool was_wanted = each.fate == &fate::spared && !options.selection.names.empty();
         const bool is_unread = each.fate == &fate::selected && servers.lack_quorum(each.lock.errors);
-        code = (std::max)({code, each.fate->exit_code, was_wanted ? exit_code::failure : 0,
-                           is_unread ? exit_code::trouble : 0});
+        code = std::max({code, each.fate->exit_code, was_wanted ? exit_code::failure : 0,
+                         is_unread ? exit_code::trouble : 0});
     }
     return code;
 }

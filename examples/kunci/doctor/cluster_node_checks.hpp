@@ -82,7 +82,7 @@ namespace kunci::command {
     std::istringstream words{nodes};
     for (std::string word; words >> word;) {
         // "[93->-ID]" is leaving, and "[93-<-ID]" is arriving.
-        const std::size_t arrow = (std::min)(word.find("->-"), word.find("-<-"));
+        const std::size_t arrow = std::min(word.find("->-"), word.find("-<-"));
         if (word.starts_with('[') && arrow != std::string::npos) slots.push_back(word.substr(1, arrow - 1));
     }
     return slots;

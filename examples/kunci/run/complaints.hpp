@@ -99,8 +99,8 @@ namespace kunci::command {
     history.holder = holder;
     try {
         // Until a later firing can judge it. Without --once-per, the job is taken for a weekly one.
-        const Duration interval = (std::max)({Duration{std::chrono::days{7}}, options.once_per.value(),
-                                              options.warn_after.value_or(TimeSpan{}).value()});
+        const Duration interval = std::max({Duration{std::chrono::days{7}}, options.once_per.value(),
+                                            options.warn_after.value_or(TimeSpan{}).value()});
         const milliseconds kept_for = 2 * std::chrono::floor<milliseconds>(interval);
         Record{lock.history_record}.annotate(servers, json_of(history), kept_for, haste);
     } catch (const Error&) {  // NOLINT(bugprone-empty-catch): the next firing tries again

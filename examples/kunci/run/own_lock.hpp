@@ -53,7 +53,7 @@ inline void refuse_own_lock(const OuterRuns& outer, const RunOptions& options, S
     for (const std::string& token : tokens_under(servers.key_prefix() + options.key, servers, haste)) {
         if (std::ranges::count(outer.holders, scripts::holder_digest(token)) == 0) continue;
         ++taken;
-        limit = (std::min)(limit, limit_in(token));
+        limit = std::min(limit, limit_in(token));
     }
     if (taken < limit) return;
     throw std::invalid_argument{options.key +

@@ -25,7 +25,7 @@ inline constexpr Duration first_look_after = std::chrono::seconds{1};
 /// A standby may wait for months, and some providers charge for each request. The limit of an hour lets a waiter see
 /// the record of another machine's run before that expires.
 [[nodiscard]] inline Duration next_pause_between_looks(Duration last, TimeSpan retry_interval) {
-    const Duration doubled = (std::min)(2 * last, Duration{std::chrono::minutes{1}});
+    const Duration doubled = std::min(2 * last, Duration{std::chrono::minutes{1}});
     return std::clamp<Duration>(retry_interval.value(), doubled, std::chrono::hours{1});
 }
 

@@ -71,7 +71,7 @@ class ServiceManager {
     /// Feeds the watchdog of the unit, and returns the time until that is needed again. Call it while no
     /// command runs. A running command has to feed the watchdog itself.
     [[nodiscard]] Duration keep_alive() {
-        if (!watchdog_interval_) return (Duration::max)();
+        if (!watchdog_interval_) return Duration::max();
         if (SteadyClock::now() >= feed_at_) {
             tell("WATCHDOG=1\n");
             feed_at_ = saturating_add(SteadyClock::now(), *watchdog_interval_);
@@ -129,7 +129,7 @@ class ServiceManager {
     sockaddr_un manager_{.sun_family = AF_UNIX, .sun_path = {}};
     socklen_t manager_size_ = 0;
     std::optional<Duration> watchdog_interval_;
-    TimePoint feed_at_ = (TimePoint::min)();
+    TimePoint feed_at_ = TimePoint::min();
 };
 
 }  // namespace kunci::command

@@ -50,7 +50,7 @@ class SignalFilter {
     /// Returns the next signal that is decided, if there is one.
     [[nodiscard]] std::optional<Verdict> next(TimePoint now) {
         if (now >= replace_at_) {
-            replace_at_ = (TimePoint::max)();
+            replace_at_ = TimePoint::max();
             witness_.start();
         }
         const auto is_heard = [&](const Held& each) {
@@ -70,7 +70,7 @@ class SignalFilter {
     /// Returns when `next` has to be called again.
     [[nodiscard]] TimePoint next_wakeup() const {
         TimePoint next = replace_at_;
-        for (const Held& each : held_) next = (std::min)(next, each.until);
+        for (const Held& each : held_) next = std::min(next, each.until);
         return next;
     }
 
@@ -83,7 +83,7 @@ class SignalFilter {
     Witness witness_;
     std::vector<Held> held_;
     Held heard_;
-    TimePoint replace_at_ = (TimePoint::max)();
+    TimePoint replace_at_ = TimePoint::max();
 };
 
 }  // namespace kunci::command

@@ -65,7 +65,7 @@ Supervisor::Result Supervisor::run_command(const LockGuard& guard) {
     refresh_has_failed("");  // not at the end: the event of a loss may come after that
     const std::stop_callback wake_at_loss{guard.stop_token(), [this] { bell_.ring(); }};
     if (options_.lock.max_hold) end_ = saturating_add(SteadyClock::now(), *options_.lock.max_hold);
-    const auto end_of_lease = [&] { return (std::min)(guard.valid_until(), saturating_add(end_, grace_)); };
+    const auto end_of_lease = [&] { return std::min(guard.valid_until(), saturating_add(end_, grace_)); };
     TimePoint known_end = end_of_lease();
     watchdog_.extend(known_end);
     watchdog_.set_holder(scripts::holder_digest(guard.token().token()));
@@ -73,7 +73,7 @@ Supervisor::Result Supervisor::run_command(const LockGuard& guard) {
     watchdog_.start(guard.fencing_token(),
                     !options_.restart && terminal_.is_of(::getpgrp()) && has_only_terminals());
     for (is_running_ = true; is_running_ && !watchdog_.has_ended();) {
-        await((std::min)(until_leftovers_are_reported(), until_next_look_at_lease(known_end)));
+        await(std::min(until_leftovers_are_reported(), until_next_look_at_lease(known_end)));
         // A lease that the server has denied ends at that moment. It would leave the command no time to exit.
         if (const TimePoint end = end_of_lease(); end != known_end && guard.held()) {
             known_end = end;
@@ -127,19 +127,19 @@ void Supervisor::await(Duration longest) {
 /// default grace, the event of a refresh comes sooner than this look.
 Duration Supervisor::until_next_look_at_lease(TimePoint known_end) const {
     const Duration left = saturating_until(SteadyClock::now(), saturating_add(known_end, -grace_));
-    return left > Duration::zero() ? std::max<Duration>(left / 2, 50ms) : (Duration::max)();
+    return left > Duration::zero() ? std::max<Duration>(left / 2, 50ms) : Duration::max();
 }
 
 /// Prints the notice when its time has come, and returns the time until then.
 Duration Supervisor::until_leftovers_are_reported() {
-    if (!report_leftovers_at_) return (Duration::max)();
+    if (!report_leftovers_at_) return Duration::max();
     const Duration left = saturating_until(SteadyClock::now(), *report_leftovers_at_);
     if (left > Duration::zero()) return left;
     const std::optional<Leftover> first = leftover();
     say("the command has ended, but processes that it has started have not; the lock is kept for them" +
         (first ? ", such as " + first->text() : ""));
     report_leftovers_at_.reset();
-    return (Duration::max)();
+    return Duration::max();
 }
 
 /// With --restart, SIGHUP and SIGUSR1 are meant for a daemon. They must not end a machine that is waiting.

@@ -105,7 +105,7 @@ class Supervisor {
     Result result_;
     bool is_running_ = false;  // the watchdog has the order to start, and the job is not over
     std::optional<TimePoint> report_leftovers_at_;
-    TimePoint end_ = (TimePoint::max)();  // when --max-hold ends
+    TimePoint end_ = TimePoint::max();  // when --max-hold ends
     int ended_by_ = 0;
     bool told_to_stop_ = false;  // this process received SIGTSTP
     bool interrupted_ = false;   // this process received SIGINT from the terminal

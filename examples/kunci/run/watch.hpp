@@ -69,7 +69,7 @@ class Watch {
     using Report = Watchdog::Report;
 
     void await() const {
-        timer_.set((std::min)(next_wakeup(), filter_.next_wakeup()));
+        timer_.set(std::min(next_wakeup(), filter_.next_wakeup()));
         std::array<pollfd, 3> interests{
             {{signals_.descriptor(), POLLIN, 0}, {timer_.descriptor(), POLLIN, 0}, {channel_, POLLIN, 0}}};
         ::poll(interests.data(), interests.size(), -1);  // poll ignores a descriptor of -1
@@ -77,17 +77,16 @@ class Watch {
     }
 
     [[nodiscard]] TimePoint next_wakeup() const {
-        if (group_ == 0) return (TimePoint::max)();
+        if (group_ == 0) return TimePoint::max();
         const TimePoint next = asked_to_end_ ? kill_at() : ask_at();
         if (!command_ended_) return next;
         // No signal tells that a process has become a daemon. That mostly happens just after its parent ends.
         const TimePoint now = SteadyClock::now();
-        return (std::min)(next, now + std::clamp<Duration>(now - last_exit_at_, 2ms, 1s));
+        return std::min(next, now + std::clamp<Duration>(now - last_exit_at_, 2ms, 1s));
     }
     [[nodiscard]] TimePoint ask_at() const { return saturating_add(valid_until_, -grace_); }
     [[nodiscard]] TimePoint kill_at() const {
-        return (std::max)(kill_again_at_,
-                          (std::min)(last_chance_, saturating_add(valid_until_, -grace_ / 10)));
+        return std::max(kill_again_at_, std::min(last_chance_, saturating_add(valid_until_, -grace_ / 10)));
     }
 
     void take_orders() {
@@ -241,7 +240,7 @@ class Watch {
 
     /// The workers of a crashed daemon would otherwise keep the lock, and no machine would lead.
     void end_leftovers(TimePoint now) {
-        last_chance_ = (std::min)(last_chance_, now + grace_);
+        last_chance_ = std::min(last_chance_, now + grace_);
         asked_to_end_ = true;
         send(SIGTERM);
         send(SIGCONT);
@@ -249,7 +248,7 @@ class Watch {
 
     void lose() {
         if (group_ == 0) return;  // the order may be meant for the run before
-        last_chance_ = (std::min)(last_chance_, SteadyClock::now() + (std::min)(grace_, Duration{1s}));
+        last_chance_ = std::min(last_chance_, SteadyClock::now() + std::min(grace_, Duration{1s}));
         ask_to_end();
     }
 
@@ -328,9 +327,9 @@ class Watch {
     bool asked_to_end_ = false;                          // by the watchdog, which then also kills
     bool unkillable_ = false;
     bool hidden_reported_ = false;
-    TimePoint valid_until_ = (TimePoint::max)();
-    TimePoint last_chance_ = (TimePoint::max)();
-    TimePoint kill_again_at_ = (TimePoint::min)();
+    TimePoint valid_until_ = TimePoint::max();
+    TimePoint last_chance_ = TimePoint::max();
+    TimePoint kill_again_at_ = TimePoint::min();
     TimePoint settled_at_;    // from then on, orphans in other sessions are daemons
     TimePoint last_exit_at_;  // of any child
 };

@@ -39,7 +39,7 @@ struct Overview {
 [[nodiscard]] Overview list_all(const ServerSet& servers, const std::string& prefix, std::size_t limit) {
     const Found found = search(servers, prefix, limit);
     const auto end_of_first = [limit](const std::set<std::string>& names) {
-        return std::next(names.begin(), static_cast<std::ptrdiff_t>((std::min)(names.size(), limit)));
+        return std::next(names.begin(), static_cast<std::ptrdiff_t>(std::min(names.size(), limit)));
     };
     std::vector<std::string> keys;
     std::set_union(found.locks.begin(), end_of_first(found.locks), found.jobs.begin(),
@@ -53,8 +53,8 @@ struct Overview {
     std::ranges::copy_if(overview.locks, std::back_inserter(overview.jobs),
                          [](const LockState& lock) { return !lock.last_runs.empty(); });
     std::erase_if(overview.locks, [](const LockState& lock) { return lock.is_free(); });
-    overview.locks.resize((std::min)(overview.locks.size(), limit));
-    overview.jobs.resize((std::min)(overview.jobs.size(), limit));
+    overview.locks.resize(std::min(overview.locks.size(), limit));
+    overview.jobs.resize(std::min(overview.jobs.size(), limit));
     return overview;
 }
 
@@ -117,7 +117,7 @@ void watch(ServerSet& servers, const StatusOptions& options) {
         if (!options.json) std::cout << separator << time_of_day(wall_clock()) << '\n';
         show(overview, servers, options);
         // A large database is searched for at most a third of the time.
-        std::this_thread::sleep_for((std::max)(Duration{std::chrono::seconds{1}}, 2 * took));
+        std::this_thread::sleep_for(std::max(Duration{std::chrono::seconds{1}}, 2 * took));
     }
 }
 

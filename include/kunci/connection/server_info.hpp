@@ -16,7 +16,7 @@ namespace kunci {
         if (line.starts_with(name) && line.substr(name.size()).starts_with(':')) {
             return line.substr(name.size() + 1);
         }
-        info.remove_prefix((std::min)(info.size(), line.size() + line_end.size()));
+        info.remove_prefix(std::min(info.size(), line.size() + line_end.size()));
     }
     return std::nullopt;
 }

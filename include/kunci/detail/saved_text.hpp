@@ -48,7 +48,7 @@ namespace kunci::detail {
 
 /// Returns the position of the first blank that has a '#' behind it, or `npos`.
 [[nodiscard]] constexpr std::size_t start_of_comment(std::string_view text) {
-    return (std::min)(text.find(" #"), text.find("\t#"));
+    return std::min(text.find(" #"), text.find("\t#"));
 }
 
 /// Returns `text` without its comments. One begins with '#' at the start of a line or behind a blank, and ends with the
@@ -61,7 +61,7 @@ namespace kunci::detail {
         if (!trimmed(line).starts_with('#'))
             kept += line.find('@', comment) == std::string_view::npos ? line.substr(0, comment) : line;
         kept += text.substr(line.size(), 1);
-        text.remove_prefix((std::min)(line.size() + 1, text.size()));
+        text.remove_prefix(std::min(line.size() + 1, text.size()));
     }
     return kept;
 }

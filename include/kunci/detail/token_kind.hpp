@@ -13,7 +13,7 @@ namespace kunci::detail {
 inline constexpr std::size_t token_digits = 32;
 
 /// The limit of a reader.
-inline constexpr std::int64_t no_limit = (std::numeric_limits<std::int64_t>::max)();
+inline constexpr std::int64_t no_limit = std::numeric_limits<std::int64_t>::max();
 
 [[nodiscard]] constexpr bool is_semaphore(std::int64_t limit) noexcept {
     return limit > 1 && limit != no_limit;

@@ -11,7 +11,7 @@ namespace kunci::detail {
 
 /// Returns how long `lock()` waits. As with any mutex, the default is no limit.
 [[nodiscard]] inline TimeSpan wait_of_mutex(const LockOptions& options) {
-    return options.wait_timeout != TimeSpan{} ? options.wait_timeout : (TimeSpan::max)();
+    return options.wait_timeout != TimeSpan{} ? options.wait_timeout : TimeSpan::max();
 }
 
 /// Returns how long `try_lock_until()` waits, which is 0 if `limit` has passed.

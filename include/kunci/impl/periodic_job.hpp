@@ -54,7 +54,7 @@ class PeriodicJob {
             refuse("needs a period from 10 ms to 100 years");
         locks_.validate(key, options);
         locks_.validate(record_, {.ttl = record_ttl()});
-        options_.wait_timeout = (TimeSpan::max)();
+        options_.wait_timeout = TimeSpan::max();
     }
 
     /// Returns once the job is cancelled.
@@ -118,7 +118,7 @@ class PeriodicJob {
         if (std::exchange(overdue_.has_queued, true)) locks_.engine_->give_first_position(key_);
         overdue_.pause = Duration::zero();
         LockOptions options = options_;
-        options.wait_timeout = (std::max)(time_in_queue, locks_.engine_->operation_timeout());
+        options.wait_timeout = std::max(time_in_queue, locks_.engine_->operation_timeout());
         std::error_code error;
         std::optional<LockGuard> guard = locks_.try_lock(key_, options, error);
         if (error) overdue_ = {.pause = first_pause()};
@@ -166,12 +166,10 @@ class PeriodicJob {
         return false;
     }
 
-    [[nodiscard]] Duration first_pause() const { return (std::min)(period_ / 10, longest_first_pause); }
+    [[nodiscard]] Duration first_pause() const { return std::min(period_ / 10, longest_first_pause); }
 
     /// A pause of a whole period could miss the record of the next run.
-    void back_off() {
-        overdue_.pause = (std::min)({2 * overdue_.pause, period_ / 2, Duration{longest_sleep}});
-    }
+    void back_off() { overdue_.pause = std::min({2 * overdue_.pause, period_ / 2, Duration{longest_sleep}}); }
 
     /// Returns how long to sleep before the next read. Empty if there is no record, and after a failure: the try of the
     /// job's lock then reports the failure, and knows whether it will pass.
@@ -183,7 +181,7 @@ class PeriodicJob {
     }
 
     [[nodiscard]] static Duration sleep_for_record(std::chrono::milliseconds time_left) {
-        return (std::min)(time_left, longest_sleep - last_millisecond) + last_millisecond;
+        return std::min(time_left, longest_sleep - last_millisecond) + last_millisecond;
     }
 
     [[nodiscard]] Duration record_ttl() const { return period_ - last_millisecond; }

@@ -119,7 +119,7 @@ class FaultyConnection {
 
     void keep(const Command& command) {
         plan_.keep([inner = inner_, command, clock = plan_.clock()] {
-            const Deadline late = clock != nullptr ? saturating_add(clock->now(), grace) : (Deadline::max)();
+            const Deadline late = clock != nullptr ? saturating_add(clock->now(), grace) : Deadline::max();
             static_cast<void>(inner->execute(command, late));
         });
     }
@@ -128,7 +128,7 @@ class FaultyConnection {
     // run out, so this acts like a connection that broke earlier. That sends no recall, because the caller may retry.
     Outcome give_up(Deadline deadline, const Recall* recall) {
         ManualClock* clock = plan_.clock();
-        if (clock == nullptr || deadline == (Deadline::max)()) {
+        if (clock == nullptr || deadline == Deadline::max()) {
             return Fault::maybe_executed("faulty connection: lost before the reply came");
         }
         clock->advance_to(deadline);

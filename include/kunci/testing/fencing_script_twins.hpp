@@ -49,7 +49,7 @@ namespace kunci::testing::detail {
     const std::optional<double> number = ScriptWorld::to_number(lua.argument(3));
     if (lua.argument(4).value_or("").empty()) return number;
     const double reach = lua.number(4);
-    return (std::max)(now - reach, (std::min)(now + reach, ScriptWorld::checked(number)));
+    return std::max(now - reach, std::min(now + reach, ScriptWorld::checked(number)));
 }
 
 /// `draw_number` for the counter at KEYS[`key`]. Throws its errors.
@@ -59,7 +59,7 @@ namespace kunci::testing::detail {
     const std::string last = value.is(Reply::Kind::nil) ? "0" : value.text();
     if (last.empty() || last.find_first_not_of("0123456789") != std::string::npos)
         throw ScriptError{"ERR kunci: the fencing counter of this lock is no number"};
-    const double number = (std::max)(ScriptWorld::checked(least), *ScriptWorld::to_number(last) + step);
+    const double number = std::max(ScriptWorld::checked(least), *ScriptWorld::to_number(last) + step);
     if (number <= constant(scripts::counter_functions, "LARGEST_NUMBER")) return std::floor(number);
     throw ScriptError{"ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1"};
 }
@@ -72,7 +72,7 @@ namespace kunci::testing::detail {
 /// `least_life`: the lock's ttl plus the retention.
 inline void set_counter(const ScriptWorld& lua, std::size_t key, double least_life, double number,
                         double now) {
-    const double ahead = std::floor((std::max)(0.0, number - now) / 1000);
+    const double ahead = std::floor(std::max(0.0, number - now) / 1000);
     const std::string life = lua_whole(least_life + ahead);
     lua.call("set", {lua.key(key), lua_whole(number), "px", life});
 }

@@ -43,7 +43,7 @@ class HoldersTwin {
 
   private:
     void note(std::string_view name, double left, std::size_t digits_of_stand_in) {
-        const std::size_t digits = (std::min)(name.find_first_not_of("0123456789abcdef"), name.size());
+        const std::size_t digits = std::min(name.find_first_not_of("0123456789abcdef"), name.size());
         const std::string_view rest =
             name.substr(digits + (name.substr(digits).starts_with('*') ? kind_in(name).size() : 0));
         if (digits == digits_of_stand_in && rest == scripts::waiter_suffix) {

@@ -27,14 +27,14 @@ class ImmediatePoller {
     /// Executes `command` and enqueues its outcome under `tag`. The command gets no deadline: the client's deadline
     /// is in real time, and the server may have a `ManualClock`.
     void submit(const Command& command, Deadline /*deadline*/, std::uint64_t tag) {
-        calls_.submit(connection_, command, (Deadline::max)(), tag);
+        calls_.submit(connection_, command, Deadline::max(), tag);
     }
     /// Does nothing: every submitted command has been sent already.
     void withdraw(std::uint64_t /*tag*/) noexcept {}
     /// Does nothing: there is no descriptor and no time to wait for.
-    [[nodiscard]] Deadline poll(std::vector<Descriptor>& /*descriptors*/) { return (Deadline::max)(); }
+    [[nodiscard]] Deadline poll(std::vector<Descriptor>& /*descriptors*/) { return Deadline::max(); }
     /// Removes and returns the oldest enqueued outcome, or `std::nullopt` if there is none.
-    [[nodiscard]] std::optional<Completion> next() { return calls_.next((Deadline::max)()); }
+    [[nodiscard]] std::optional<Completion> next() { return calls_.next(Deadline::max()); }
 
     /// Begins a subscription, which fails at once.
     void subscribe(std::string_view /*channel*/, Deadline /*deadline*/) {

@@ -54,7 +54,7 @@ class ManualClock final : public Clock {
         while (await(lock, patience, [&] { return is_idle(); })) {
             if (now() >= end) return true;
             TimePoint next = end;
-            for (const Sleeper& sleeper : sleepers_) next = (std::min)(next, sleeper.until);
+            for (const Sleeper& sleeper : sleepers_) next = std::min(next, sleeper.until);
             move_to(next);
         }
         return false;

@@ -47,7 +47,7 @@ class WaiterTwin {
         if (rank > 0 && static_cast<double>(rank) < QueueTwin::front_ranks && queue.first_listener() == me_)
             rank = 0;
         const double pause = kind_in(me_).empty() ? of_waiter("LOOK_MS") : of_waiter("SHARED_LOOK_MS");
-        const double look_in = rank == 0 ? (std::min)(queue.gap_left, pause) : queue.gap_left;
+        const double look_in = rank == 0 ? std::min(queue.gap_left, pause) : queue.gap_left;
         if (queue.is_in_gap())
             return reply(false, rank, look_in,
                          passes_on_ ? of_waiter("PASSED_ON") : of_waiter("BETWEEN_HOLDERS"));
@@ -83,30 +83,30 @@ class WaiterTwin {
         const bool is_empty = last.elements().empty();
         if (is_empty && is_free_ && !is_shared_) queue.gap = "none";
         const double last_ticket = is_empty ? 0 : QueueTwin::number_in(last.elements()[1].text());
-        if (ticket_ == 0) ticket_ = (std::max)(queue.now, last_ticket + 1);
+        if (ticket_ == 0) ticket_ = std::max(queue.now, last_ticket + 1);
         queue.call("zadd", {queue.order, lua_argument(ticket_), me_});
-        if (is_empty) queue.call("pexpire", {queue.order, lua_argument((std::min)(life_, rest_))});
+        if (is_empty) queue.call("pexpire", {queue.order, lua_argument(std::min(life_, rest_))});
     }
 
     [[nodiscard]] bool must_renew(const QueueTwin::Entry& old, double life) const {
         const double share = rank_ == 0 ? of_waiter("FIRST_RENEWS_AT") : of_waiter("OTHERS_RENEW_AT");
-        const double least = (std::min)(life * share / 100, rest_ - of_waiter("END_OF_WAIT_MS"));
+        const double least = std::min(life * share / 100, rest_ - of_waiter("END_OF_WAIT_MS"));
         return old.left <= 0 || old.left < least || old.left > 2 * life || ttl_ > old.ttl ||
                2 * ttl_ < old.ttl || kind_ != old.kind;
     }
 
     void keep_alive(QueueTwin& queue) const {
-        const double rank = (std::min)(static_cast<double>(rank_), of_waiter("FAR_RANK"));
+        const double rank = std::min(static_cast<double>(rank_), of_waiter("FAR_RANK"));
         const double pause = of_waiter("PAUSE_MS") * rank / QueueTwin::near_rank;
-        const double life = (std::max)(life_, std::ceil(of_waiter("POLLS_TO_MISS") * pause));
+        const double life = std::max(life_, std::ceil(of_waiter("POLLS_TO_MISS") * pause));
         const QueueTwin::Entry old = is_known_ ? queue.entry_of(me_) : QueueTwin::Entry{"", 0, 0, ""};
         const bool renews = must_renew(old, life);
-        const double left = renews ? (std::min)(life, rest_) : old.left;
+        const double left = renews ? std::min(life, rest_) : old.left;
         const bool may_make_key = old.left <= 0 && (rank_ == 0 || queue.gap == "none");
         const bool renews_keys =
             may_make_key || lua_.call_number("pttl", {lua_.key(2)}) < (renews ? left : left / 2);
         const double keys_life =
-            (std::min)(rank_ == 0 && !is_known_ ? left : left + of_waiter("KEYS_OUTLIVE_MS"), rest_);
+            std::min(rank_ == 0 && !is_known_ ? left : left + of_waiter("KEYS_OUTLIVE_MS"), rest_);
         if (renews)
             queue.call("hset", {queue.alive, me_, queue.time_in(left) + ' ' + lua_whole(ttl_) + ' ' + kind_});
         for (const std::string_view key : {std::string_view{queue.order}, std::string_view{queue.alive}}) {

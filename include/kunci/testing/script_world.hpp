@@ -110,8 +110,7 @@ class ScriptWorld {
 [[nodiscard]] inline Reply lua_integer(double value) {
     constexpr double bound = 9223372036854775808.0;
     const bool fits = value >= -bound && value < bound;
-    return Reply::integer(fits ? static_cast<std::int64_t>(value)
-                               : (std::numeric_limits<std::int64_t>::min)());
+    return Reply::integer(fits ? static_cast<std::int64_t>(value) : std::numeric_limits<std::int64_t>::min());
 }
 
 [[nodiscard]] inline Reply ttl_too_short() {

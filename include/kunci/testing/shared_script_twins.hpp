@@ -52,8 +52,8 @@ class SharedClaimTwin {
         double number = drawn.elements().empty() ? 0 : QueueTwin::number_in(drawn.elements()[0].text());
         if (draws) number = draw_number(lua_, counter, 1, now);
 
-        const double permits = (std::max)(group_.free_permits(token_) - (left || has_turn ? 0 : 1), 0.0);
-        group_.put(token_, group_.ms + (std::max)(left.value_or(0), ttl_));
+        const double permits = std::max(group_.free_permits(token_) - (left || has_turn ? 0 : 1), 0.0);
+        group_.put(token_, group_.ms + std::max(left.value_or(0), ttl_));
         if (has_turn) group_.remove(place);
         if (plan_left > 0 && plan_left <= QueueTwin::gap_length)
             lua_.call("pexpire",
@@ -116,9 +116,9 @@ inline Reply shared_refresh_twin(const ScriptWorld& lua) {
     const double ms = std::floor(time_of_server(lua) / 1000);
     const double ends = QueueTwin::number_in(lua.call("zscore", {lua.key(1), lua.argument(1)}).text());
     if (ends <= ms) return Reply::integer(-2);
-    const double later = (std::max)(ends, ms + ttl);
+    const double later = std::max(ends, ms + ttl);
     const double last = score_in(lua.call("zrange", {lua.key(1), "-1", "-1", "withscores"})).value_or(0);
-    lua.call("pexpire", {lua.key(1), lua_whole((std::max)(later, last) - ms)});
+    lua.call("pexpire", {lua.key(1), lua_whole(std::max(later, last) - ms)});
     lua.call("zadd", {lua.key(1), "xx", lua_argument(later), lua.argument(1)});
     return lua_integer(ends - ms);
 }
@@ -154,7 +154,7 @@ inline Reply shared_release_twin(const ScriptWorld& lua) {
         has_waiter = move_queue_of_group(lua, group, token, leaves, ended_last);
     } else if (was_member && lua.key(4) && !lua.argument(2) && group.is_free()) {
         const double quiet = QueueTwin::number_in(lua.try_call("hget", {lua.key(4), "quiet"}).text());
-        const double life = (std::max)(QueueTwin::gap_length, std::floor(quiet / 1000 - group.ms));
+        const double life = std::max(QueueTwin::gap_length, std::floor(quiet / 1000 - group.ms));
         lua.call("pexpire", {lua.key(4), lua_argument(life)});
     }
     return Reply::integer(!has_held ? 0 : has_waiter ? 2 : 1);
@@ -166,7 +166,7 @@ inline Reply shared_queue_up_twin(const ScriptWorld& lua) {
     group.remove_dead();
     WaiterTwin waiter{lua, group.is_free(), true};
     if (const ScriptWorld::Number left = group.left_of(place)) {
-        group.put(place, group.ms + (std::max)(*left, lua.number(4)));
+        group.put(place, group.ms + std::max(*left, lua.number(4)));
         return waiter.turn();
     }
     GroupQueueTwin queue{lua, group};
@@ -175,8 +175,8 @@ inline Reply shared_queue_up_twin(const ScriptWorld& lua) {
     queue.let_in(lua.argument(1));
     if (group.left_of(place)) return waiter.turn();
     const double closed_for = queue.time_to_empty();
-    return waiter.reply_to_waiter(
-        queue, closed_for > 0 ? (std::min)(closed_for, group.next_end()) : group.next_end());
+    return waiter.reply_to_waiter(queue,
+                                  closed_for > 0 ? std::min(closed_for, group.next_end()) : group.next_end());
 }
 
 }  // namespace kunci::testing::detail

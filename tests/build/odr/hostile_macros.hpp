@@ -1,20 +1,9 @@
-// What other people's headers define: windows.h, X11, Objective-C, Qt, Arduino, sys/sysmacros.h, GNU C.
+// What other people's headers define: curses, X11, Objective-C, Qt, Arduino, sys/sysmacros.h, GNU C.
 // No include guard and no undefining: it stands before kunci's headers, whose names must not meet these.
 
-#define min(a, b) (((a) < (b)) ? (a) : (b))
-#define max(a, b) (((a) > (b)) ? (a) : (b))
 #define major(device) ((device) >> 8)
 #define minor(device) ((device)&255)
-#define interface struct
-#define small char
-#define near
-#define far
-#define ERROR 0
-#define NO_ERROR 0
 #define OK 0
-#define DELETE 0x10000
-#define IN
-#define OUT
 #define TRUE 1
 #define FALSE 0
 #define Bool int

@@ -184,7 +184,7 @@ TEST_F(AsyncOperations, a_token_is_updated_unless_it_is_const) {
     EXPECT_GT(token.valid_until(), first_end + 18min);
 
     EXPECT_TRUE(loop_.await(locks_.release(token)));
-    EXPECT_EQ(token.valid_until(), (TimePoint::min)());
+    EXPECT_EQ(token.valid_until(), TimePoint::min());
     EXPECT_FALSE(loop_.await(locks_.refresh(token, 1min)));
     EXPECT_FALSE(is_taken());
 }
@@ -229,7 +229,7 @@ TEST_F(AsyncOperations, an_empty_guard_holds_nothing) {
     AsyncLockGuard empty;
     EXPECT_FALSE(empty.held() || empty.stop_token().stop_possible());
     EXPECT_EQ(empty.remaining(), 0s);
-    EXPECT_EQ(empty.valid_until(), (TimePoint::min)());
+    EXPECT_EQ(empty.valid_until(), TimePoint::min());
     EXPECT_EQ(empty.fencing_token(), FencingToken{});
     EXPECT_FALSE(loop_.await(empty.release()));
     std::error_code error = make_error_code(Errc::no_answer);

@@ -82,7 +82,7 @@ TEST_F(Poller, returns_each_reply_with_its_tag) {
         EXPECT_EQ(next.outcome.reply().text(), std::to_string(next.tag));
     }
     EXPECT_FALSE(poller_.next());
-    EXPECT_EQ(poller_.poll(descriptors_), (Deadline::max)());
+    EXPECT_EQ(poller_.poll(descriptors_), Deadline::max());
 }
 
 TEST_F(Poller, writes_and_reads_more_than_a_socket_holds) {

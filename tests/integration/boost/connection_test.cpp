@@ -123,7 +123,7 @@ TEST_F(BoostRedisCommands, gives_each_of_many_commands_its_own_reply) {
 
 TEST_F(BoostRedisCommands, accepts_a_deadline_that_never_comes) {
     std::optional<Outcome> outcome;
-    connection.send(Command{"PING"}, (Deadline::max)(), [&](Outcome told) { outcome = std::move(told); });
+    connection.send(Command{"PING"}, Deadline::max(), [&](Outcome told) { outcome = std::move(told); });
     run_until([&] { return outcome.has_value(); });
     EXPECT_TRUE(outcome->has_reply());
 }
@@ -216,7 +216,7 @@ TEST(BoostRedisShutdown, destroys_a_callback_without_calling_it) {
     {
         BoostLoop loop;
         BoostRedisConnection{loop.connect(nobody.number())}.send(
-            Command{"PING"}, (Deadline::max)(), [owned](const Outcome&) { ADD_FAILURE() << "called"; });
+            Command{"PING"}, Deadline::max(), [owned](const Outcome&) { ADD_FAILURE() << "called"; });
         loop.context.poll();
     }
     EXPECT_EQ(owned.use_count(), 1);

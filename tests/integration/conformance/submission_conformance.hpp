@@ -89,17 +89,17 @@ TYPED_TEST_P(SubmissionConformance, a_server_error_is_a_reply_and_ends_nothing) 
 }
 
 TYPED_TEST_P(SubmissionConformance, nobody_waits_where_nothing_is_under_way) {
-    EXPECT_FALSE(this->calls_.next((Deadline::max)()));
+    EXPECT_FALSE(this->calls_.next(Deadline::max()));
     this->submit({"PING"}, 1);
     EXPECT_EQ(this->reply_to(1), Reply::status("PONG"));
-    EXPECT_FALSE(this->calls_.next((Deadline::max)()));
+    EXPECT_FALSE(this->calls_.next(Deadline::max()));
 }
 
 TYPED_TEST_P(SubmissionConformance, a_deadline_that_has_passed_still_lets_it_look) {
     this->submit({"PING"}, 1);
     std::optional<Completion> next;
     const auto give_up = std::chrono::steady_clock::now() + std::chrono::seconds{10};
-    while (!next && std::chrono::steady_clock::now() < give_up) next = this->calls_.next((Deadline::min)());
+    while (!next && std::chrono::steady_clock::now() < give_up) next = this->calls_.next(Deadline::min());
     ASSERT_TRUE(next);
     ASSERT_TRUE(next->outcome.has_reply()) << next->outcome.fault().message;
     EXPECT_EQ(next->outcome.reply(), Reply::status("PONG"));
@@ -169,7 +169,7 @@ TYPED_TEST_P(SubmissionConformance, what_is_left_behind_confuses_nobody) {
         for (std::uint64_t tag = 0; tag < 5; ++tag) {
             left.submit(this->connection_, this->command({"ECHO", "left behind"}), this->soon(), tag);
         }
-        if (round % 3 == 1) static_cast<void>(left.next((Deadline::min)()));
+        if (round % 3 == 1) static_cast<void>(left.next(Deadline::min()));
         if (round % 3 == 2) static_cast<void>(left.next(this->soon()));
         const std::string text = std::to_string(round);
         this->submit({"ECHO", text}, round);

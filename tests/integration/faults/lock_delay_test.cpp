@@ -155,7 +155,7 @@ INSTANTIATE_TEST_SUITE_P(, LockDelay,
 TEST(LockDelayOutOfRange, is_refused_before_anything_is_sent) {
     const RedisServer server;
     auto locks = client(server);
-    for (const TimeSpan delay : {TimeSpan{-1ms}, (TimeSpan::max)()})
+    for (const TimeSpan delay : {TimeSpan{-1ms}, TimeSpan::max()})
         EXPECT_THROW(static_cast<void>(locks.try_lock("k", {.lock_delay = delay})), std::invalid_argument);
     EXPECT_EQ(server.executed("set"), 0U);
 }

@@ -160,7 +160,7 @@ TEST_P(SharedConnection, gives_each_thread_its_own_replies_in_its_own_time_and_t
             for (std::uint64_t i = 0; i < parts; ++i) calls.submit(connection, command_of(i), deadline, i);
             bool answered = false;
             for (int i = number % 8 == 0 ? 1 : 0; i < static_cast<int>(parts); ++i) {
-                const auto next = calls.next((Deadline::max)());
+                const auto next = calls.next(Deadline::max());
                 if (!next) {
                     mine.wrong.push_back("no outcome");
                     break;

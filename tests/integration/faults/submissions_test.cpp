@@ -373,7 +373,7 @@ TEST(Submissions, may_be_destroyed_in_a_child_that_was_forked_while_another_thre
         std::optional<Calls> calls{std::in_place};
         for (std::uint64_t tag = 0; tag < 1000; ++tag)
             calls->submit(connection, Command{"PING"}, within(20s), tag);
-        static_cast<void>(calls->next((Deadline::min)()));
+        static_cast<void>(calls->next(Deadline::min()));
         for (int i = 0; i < 3; ++i) {
             const pid_t child = ::fork();
             if (child == 0) {

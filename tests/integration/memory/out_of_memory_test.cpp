@@ -181,7 +181,7 @@ class ManyCommands {
         };
         if (answered) {
             for (auto* server : {&first_, &second_}) server->redis.pause();
-            note(calls.next((Deadline::min)()));  // sends them, if the other thread has not
+            note(calls.next(Deadline::min()));  // sends them, if the other thread has not
             for (auto* server : {&first_, &second_}) {
                 server->redis.resume();
                 for (int i = 0; i < 2; ++i)

@@ -129,7 +129,7 @@ class ClusterReader {
             if (each.node.has_address()) check_address(each.node.address);
         }
         if (!table_) table_.emplace();
-        static_cast<void>(table_->replace(layout, (TimePoint::max)()));
+        static_cast<void>(table_->replace(layout, TimePoint::max()));
         for (const cluster::Layout::Span& each : layout.spans) {
             require(each.first <= each.last && each.last < detail::hash_slots,
                     "a range has slots that exist");

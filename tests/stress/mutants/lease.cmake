@@ -46,7 +46,7 @@ change(engine/threads/keeper.hpp "const Duration left = saturating_until(client_
     "if (MUTANT) return grant().ttl; ORIGINAL")
 
 mutant(held_after_release "a release ends the lease at once" ORACLE held WITHIN 10 DRIVER blocking)
-change(engine/protocol/tenure.hpp "return is_held() ? certain_until() : (TimePoint::min)();"
+change(engine/protocol/tenure.hpp "return is_held() ? certain_until() : TimePoint::min();"
     "if (MUTANT && state_ == State::ended) return certain_until(); ORIGINAL")
 
 mutant(set_after_an_unknown_outcome "the next try asks whether the key is ours" ORACLE patience WITHIN 600
@@ -62,7 +62,7 @@ mutant(wait_that_ends_at_a_fault "a wait outlasts passing faults" ORACLE patienc
 change(engine/protocol/acquire/wait/wait_report.hpp "verdict_.permanent" "(MUTANT || ORIGINAL)")
 
 mutant(try_that_outlasts_the_wait "a call ends with its wait_timeout" ORACLE deadline WITHIN 600 WORLD --lone-caller)
-change(${node}/lease_terms.hpp "(std::min)(by_timeout, by_wait)" "MUTANT ? by_timeout : ORIGINAL")
+change(${node}/lease_terms.hpp "std::min(by_timeout, by_wait)" "MUTANT ? by_timeout : ORIGINAL")
 
 mutant(release_sent_only_once "the background repeats a release" ORACLE orphan WITHIN 1000 WORLD --lone-caller)
 change(engine/protocol/release/release_plan.hpp "persistent_ && wants_another(node)" "!MUTANT && ORIGINAL")

@@ -47,7 +47,7 @@ change(${caller} "owner_.give_back(spent);" "if (!MUTANT) ORIGINAL")
 # On an event loop, the oracle allows a Redlock one more operation timeout, which hides this fault.
 mutant(release_that_outlasts_the_wait "that release does not prolong the wait" ORACLE deadline WITHIN 400
     DRIVER blocking WORLD --servers 3 --lone-caller)
-change(${caller} "(std::min)(policy_.ends_at()," "MUTANT ? now + terms().operation_timeout : ORIGINAL")
+change(${caller} "std::min(policy_.ends_at()," "MUTANT ? now + terms().operation_timeout : ORIGINAL")
 
 mutant(release_only_where_granted "silent servers get the release, too" ORACLE orphan patience WITHIN 100
     WORLD --servers 3 --lone-caller)

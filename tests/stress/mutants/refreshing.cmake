@@ -31,7 +31,7 @@ change(${lease} "if (node.exchange.verb() == Verb::refresh) note_refresh(node, n
 # The timer does nothing, and the refresher learns of the end of the lease from its next outcome.
 mutant(loss_noticed_by_the_refresher "a timer tells the loss in time" ORACLE loss_in_time WITHIN 30 WORLD --long-holds)
 change(${tenure} "const bool is_held = held(now);"
-    "if (MUTANT && this->is_held()) return {true, false, false, (TimePoint::max)()}; ORIGINAL")
+    "if (MUTANT && this->is_held()) return {true, false, false, TimePoint::max()}; ORIGINAL")
 change(${tenure} "if (busy.empty()) return wake_at();"
     "if (MUTANT && wake_at() == certain_until()) return now + grant_.ttl / 3; ORIGINAL")
 
@@ -42,10 +42,10 @@ change(${tenure} "on_time(now);\n        if (std::exchange(is_refreshing_, false
 # A heartbeat would extend the lease in time.
 mutant(refresh_at_two_thirds "a refresh is due after a third of the TTL" ORACLE upkeep WITHIN 10
     WORLD --upkeep --no-heartbeat)
-change(${node}/lease_terms.hpp "(std::min)(ttl / 3, validity() / 2)" "MUTANT ? ttl * 2 / 3 : ORIGINAL")
+change(${node}/lease_terms.hpp "std::min(ttl / 3, validity() / 2)" "MUTANT ? ttl * 2 / 3 : ORIGINAL")
 
 mutant(refresh_without_a_deadline "each refresh has a short deadline" ORACLE upkeep WITHIN 10 WORLD --upkeep)
-change(${node}/lease_terms.hpp "(std::min)(background_timeout(operation_timeout), ttl / 6)"
+change(${node}/lease_terms.hpp "std::min(background_timeout(operation_timeout), ttl / 6)"
     "MUTANT ? operation_timeout : ORIGINAL")
 
 mutant(refresh_that_is_not_retried "a failed refresh is repeated" ORACLE upkeep WITHIN 10 WORLD --upkeep)

@@ -8,11 +8,11 @@ mutant(limit_off_by_one "a full group admits nobody" ORACLE limit WITHIN 30 ${mi
 change(${group_twin} ": limit_for(name)" "ORIGINAL + (MUTANT ? 1 : 0)")
 
 mutant(strictest_limit_ignored "the limits of the holders count" ORACLE limit WITHIN 30 ${mixed})
-change(${group_twin} "return (std::min)(limit_of(name), strictest_limit());"
+change(${group_twin} "return std::min(limit_of(name), strictest_limit());"
     "if (MUTANT) return limit_of(name); ORIGINAL")
 
 mutant(own_limit_ignored "so does the limit of the newcomer" ORACLE limit WITHIN 30 ${mixed})
-change(${group_twin} "return (std::min)(limit_of(name), strictest_limit());"
+change(${group_twin} "return std::min(limit_of(name), strictest_limit());"
     "if (MUTANT) return strictest_limit(); ORIGINAL")
 
 mutant(member_that_is_revived "a refresh never brings a member back" ORACLE limit fencing ghost WITHIN 500

@@ -12,7 +12,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr Duration unlimited = (Duration::max)();
+constexpr Duration unlimited = Duration::max();
 
 /// Expects that no rule is broken, and returns the calls. `scenario` gets the clients that its callers name.
 History history_of(Scenario& scenario) {

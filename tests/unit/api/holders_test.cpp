@@ -93,7 +93,7 @@ TEST(HoldersQuery, counts_a_holder_for_as_long_as_a_quorum_has_it) {
     Asked asked{3};
     asked.after(0, readers({{"a", 10ms}, {"b", 90ms}, {"alone", 5ms}}));
     asked.after(1, readers({{"a", 30ms}}, 4));
-    EXPECT_EQ(asked.query.wake_at(), (TimePoint::max)()) << "the third node decides on two holders";
+    EXPECT_EQ(asked.query.wake_at(), TimePoint::max()) << "the third node decides on two holders";
     asked.after(2, readers({{"a", 20ms}, {"b", 7ms}}));
     EXPECT_FALSE(asked.query.awaits_outcomes());
     const LockHolders expected{

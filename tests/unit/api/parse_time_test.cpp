@@ -28,7 +28,7 @@ TEST(ParseTime, adds_numbers_with_their_units) {
     EXPECT_EQ(parse_time("1 day 2 hours 0.5 min"), TimeSpan{26h + 30s});
     EXPECT_EQ(parse_time("2w"), TimeSpan{336h});
     EXPECT_EQ(parse_time("0"), TimeSpan{});
-    EXPECT_EQ(parse_time("unlimited"), (TimeSpan::max)());
+    EXPECT_EQ(parse_time("unlimited"), TimeSpan::max());
 }
 
 TEST(ParseTime, reads_fractions_exactly) {
@@ -40,8 +40,8 @@ TEST(ParseTime, reads_fractions_exactly) {
 }
 
 TEST(ParseTime, takes_what_is_too_long_as_unlimited) {
-    EXPECT_EQ(parse_time("1000000000000w"), (TimeSpan::max)());
-    EXPECT_EQ(parse_time(std::string(6000, '9') + 's'), (TimeSpan::max)());
+    EXPECT_EQ(parse_time("1000000000000w"), TimeSpan::max());
+    EXPECT_EQ(parse_time(std::string(6000, '9') + 's'), TimeSpan::max());
 }
 
 TEST(ParseTime, ignores_what_a_file_leaves_around_it) {

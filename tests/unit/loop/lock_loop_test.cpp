@@ -361,7 +361,7 @@ TEST(LockLoop, bounds_the_acquires_in_flight_and_ends_them_in_order) {
     std::size_t most = 0;
     while (!calls.back()->is_complete) {
         bench.turn();
-        most = (std::max)(most, bench.nodes.in_flight.size());
+        most = std::max(most, bench.nodes.in_flight.size());
         bench.nodes.answer();
         ASSERT_TRUE(std::ranges::is_partitioned(calls, [](const auto& each) { return each->is_complete; }));
     }

@@ -593,7 +593,7 @@ TEST(LeaseOnThreeNodes, keeps_the_pace_of_a_release_that_follows_a_refresh) {
     for (const Request& each : s.requests()) s.answer(each, LeaseScript::integer(1000));
     s.lease.release(s.now, s.now + 60s, true);
     std::size_t asked = 0;
-    for (const TimePoint end = s.now + 5s; s.now < end; s.now = (std::max)(s.now + 1us, s.lease.wake_at())) {
+    for (const TimePoint end = s.now + 5s; s.now < end; s.now = std::max(s.now + 1us, s.lease.wake_at())) {
         for (const Request& each : s.requests()) {
             ++asked;
             s.answer(each, each.node == 0 ? LeaseScript::error("READONLY You can't write")

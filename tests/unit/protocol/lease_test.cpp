@@ -490,7 +490,7 @@ TEST(Lease, that_was_over_before_its_release_is_not_ours_whatever_became_of_the_
 TEST(Lease, of_a_known_token_knows_its_lost_release_by_the_tokens_validity) {
     for (const bool known : {true, false}) {
         LeaseScript s{ten_seconds};
-        s.lease.release_known(s.now, s.now + 1s, {.valid_until = known ? s.now + 5s : (TimePoint::min)()});
+        s.lease.release_known(s.now, s.now + 1s, {.valid_until = known ? s.now + 5s : TimePoint::min()});
         s.answer(s.request(), LeaseScript::maybe_executed());
         s.answer(s.request(), LeaseScript::integer(0));
         EXPECT_EQ(s.lease.release_state(), known ? Release::released : Release::unknown);

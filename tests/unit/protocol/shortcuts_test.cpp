@@ -38,7 +38,7 @@ class Choices {
     [[nodiscard]] Duration time() { return one_of<Duration>({5ms, 99ms, 100ms, 1s, 1500ms, 30s}); }
 
     [[nodiscard]] LeaseTerms terms() {
-        LeaseTerms terms{.ttl = time(), .operation_timeout = flip() ? time() : (Duration::max)()};
+        LeaseTerms terms{.ttl = time(), .operation_timeout = flip() ? time() : Duration::max()};
         terms.auto_refresh = flip();
         if (flip()) terms.max_hold = time();
         if (flip()) terms.hold_at_least = time();

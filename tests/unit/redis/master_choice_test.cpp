@@ -100,7 +100,7 @@ TEST_F(ChoiceOfMaster, waits_for_a_majority_so_that_a_quick_sentinel_that_lags_d
     EXPECT_EQ(master(), "none");
     EXPECT_FALSE(names(1, "b", 5)) << "the first choice replaces nothing";
     EXPECT_EQ(master(), "b");
-    EXPECT_EQ(choice.wake_at(), (TimePoint::max)());
+    EXPECT_EQ(choice.wake_at(), TimePoint::max());
 }
 
 TEST_F(ChoiceOfMaster, does_not_count_a_dead_sentinel_towards_that_majority) {
@@ -117,7 +117,7 @@ TEST_F(ChoiceOfMaster, takes_the_word_of_one_at_once_if_all_others_have_failed) 
 }
 
 TEST_F(ChoiceOfMaster, takes_the_word_of_one_after_the_grace_if_the_others_hang) {
-    EXPECT_EQ(choice.wake_at(), (TimePoint::max)());
+    EXPECT_EQ(choice.wake_at(), TimePoint::max());
     names(0, "a", 0);
     EXPECT_EQ(choice.wake_at(), now + MasterChoice::grace);
     now = choice.wake_at() - 1ns;
@@ -132,7 +132,7 @@ TEST_F(ChoiceOfMaster, takes_the_word_of_one_after_the_grace_if_the_others_hang)
 TEST_F(ChoiceOfMaster, has_nothing_to_wake_for_once_the_only_report_is_gone) {
     names(0, "a", 0);
     fails(0);
-    EXPECT_EQ(choice.wake_at(), (TimePoint::max)());
+    EXPECT_EQ(choice.wake_at(), TimePoint::max());
 }
 
 TEST_F(ChoiceOfMaster, follows_a_greater_epoch_at_once_and_reports_that_once) {

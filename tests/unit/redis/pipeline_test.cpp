@@ -28,7 +28,7 @@ class PipelineDeathTest : public ::testing::Test {
 
     const kunci::TimePoint now_ = {};
     const kunci::Command ping_{"PING"};
-    Caller call_{ping_, nullptr, (kunci::Deadline::max)(), now_};
+    Caller call_{ping_, nullptr, kunci::Deadline::max(), now_};
     kunci::detail::redis::Pipeline pipeline_{std::make_unique<Session>(Stream{Socket{}}), now_, {}};
 };
 

@@ -94,7 +94,7 @@ TEST_F(TableSearchTest, waits_for_a_name_only_until_the_grace_has_passed) {
     ModelSearch model = client("");
     model.search.note_hosts({.count = 2, .is_pending = true});
     EXPECT_EQ(model.round(), "");
-    EXPECT_EQ(model.search.due_at(), (TimePoint::max)());
+    EXPECT_EQ(model.search.due_at(), TimePoint::max());
     model.search.note_hosts(
         {.count = 2, .contacts = ModelSearch::hosts_of("A").contacts, .is_pending = true});
     EXPECT_EQ(model.round(), "A");

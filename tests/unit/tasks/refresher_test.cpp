@@ -124,7 +124,7 @@ class SlowLink {
         bool is_let_go(Deadline until) {
             Traffic& traffic = *link_->traffic_;
             std::unique_lock lock{traffic.mutex};
-            if (until != (Deadline::min)()) {
+            if (until != Deadline::min()) {
                 traffic.changed.wait(lock, [&] { return !traffic.held || woken_.exchange(false); });
             }
             if (!traffic.held) --traffic.under_way;

@@ -69,7 +69,7 @@ struct ListOptions {
     /// The page ends once it has so many locks, so it may have somewhat more. Must be positive.
     std::size_t page_size = 100;
     /// No further search begins after this time, even if the page is empty. A search of a million keys takes about a second.
-    TimeSpan time_limit = (TimeSpan::max)();
+    TimeSpan time_limit = TimeSpan::max();
     /// If true, a server that fails is skipped even if its locks are then missing. See `LockPage::is_partial`.
     bool allow_partial = false;
     /// If true, no lock is read: each `LockStatus` has only its `key`. That is much faster, but it also lists keys that
@@ -130,7 +130,7 @@ struct BreakProgress {
 /// The options of `LockAdmin::break_lock()` and `LockAdmin::break_locks()`.
 struct BreakOptions {
     /// The `notice` with which the next holder cannot begin while the old one still counts as holding the lock.
-    static constexpr TimeSpan until_lease_ends = (TimeSpan::max)();
+    static constexpr TimeSpan until_lease_ends = TimeSpan::max();
 
     /// How long a broken lock stays taken, so that its holder can notice the loss before the next one begins. It ends
     /// sooner if the key would have expired. It may be from 0 to 100 years, or `until_lease_ends`.

@@ -56,7 +56,7 @@ class BasicAsyncLockGuard {
     [[nodiscard]] Duration remaining() const { return tenure_ ? ask(&Tenure::remaining) : Duration::zero(); }
     /// Returns the time until which the lock is certainly held. Each successful refresh moves it forward.
     [[nodiscard]] TimePoint valid_until() const {
-        return tenure_ ? ask(&Tenure::valid_until) : (TimePoint::min)();
+        return tenure_ ? ask(&Tenure::valid_until) : TimePoint::min();
     }
     /// Returns a token that is stopped when the lock is lost, or the client is shut down. A release does not stop it.
     /// Stop callbacks must not block. They run on the client's executor, or on a thread of kunci once the event loop

@@ -196,7 +196,7 @@ class BasicAsyncLockOperations {
             !is_called,
             "kunci: a leader's work runs once for each term, so pass the function and do not call it");
         asio_detail::reject_work_destroyed_twice<Net, asio_detail::AcquireArguments, Work>();
-        options.wait_timeout = (TimeSpan::max)();
+        options.wait_timeout = TimeSpan::max();
         if constexpr (is_called) {
             return std::forward<Work>(work);  // so that no further error follows
         } else {

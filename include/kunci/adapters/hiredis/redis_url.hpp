@@ -251,7 +251,7 @@ class RedisUrlParser {
             refuse_url("has an unbalanced bracket in its host; expected [address] for IPv6");
         }
         const std::size_t end = bracketed ? closing + 1 : authority.find(':');
-        const std::string_view port = authority.substr((std::min)(end, authority.size()));
+        const std::string_view port = authority.substr(std::min(end, authority.size()));
         if (has_text(port, ";"))
             refuse_url("has a ';' behind its port; separate hosts by commas, and begin a query with '?'");
         if (port.find(':', 1) != std::string_view::npos)

@@ -34,7 +34,7 @@ namespace detail {
     std::vector<std::string> words;
     for (text = unquoted(text); !text.empty();) {
         const std::string_view word = text.substr(0, size_of_first_url(text));
-        text.remove_prefix((std::min)(word.size() + 1, text.size()));
+        text.remove_prefix(std::min(word.size() + 1, text.size()));
         if (const std::string_view url = unquoted(word); !url.empty()) words.emplace_back(url);
     }
     return words;

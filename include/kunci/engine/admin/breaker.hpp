@@ -146,7 +146,7 @@ class Breaker {
             case LockStatus::State::released:
                 // Nobody has the lock, unless its key is about to end: it may then be the notice of another break.
                 return lock.has_other_type || TimeSpan{lock.time_left} <= usual
-                           ? (std::min)(options_.notice, usual)
+                           ? std::min(options_.notice, usual)
                            : TimeSpan{};
             case LockStatus::State::foreign:
                 // Another library sends no heartbeat, for which the default is made. But it refreshes, and has a lease.
@@ -171,10 +171,9 @@ class Breaker {
         }
         wanted.result = {BreakResult::Outcome::broken, replacement.kept_for > milliseconds{0}};
         // The server's clock may be slower, and it expires a key only after its last millisecond.
-        const milliseconds margin =
-            (std::min)(replacement.kept_for / 100, milliseconds{100}) + milliseconds{2};
+        const milliseconds margin = std::min(replacement.kept_for / 100, milliseconds{100}) + milliseconds{2};
         const TimePoint ends_at = saturating_add(SteadyClock::now(), TimeSpan{replacement.kept_for + margin});
-        last_end_ = (std::max)(last_end_, ends_at);
+        last_end_ = std::max(last_end_, ends_at);
         // A waiter that comes later sees when the key expires.
         const LockStatus& lock = replacement.lock->status;
         if (!lock.holders || lock.holders->waiters != 0U)
@@ -190,7 +189,7 @@ class Breaker {
             if (now >= last_end_) return;
             report_progress();
             const TimePoint next = awaited_.empty() ? last_end_ : awaited_.begin()->first;
-            SystemClock::instance().sleep_until(wakeup, (std::min)(next, now + std::chrono::seconds{1}));
+            SystemClock::instance().sleep_until(wakeup, std::min(next, now + std::chrono::seconds{1}));
         }
     }
 
@@ -216,7 +215,7 @@ class Breaker {
     void report_progress() {
         if (!options_.on_progress) return;
         progress_.time_left = std::chrono::ceil<std::chrono::milliseconds>(
-            (std::max)(last_end_ - SteadyClock::now(), Duration::zero()));
+            std::max(last_end_ - SteadyClock::now(), Duration::zero()));
         options_.on_progress(progress_);
     }
 

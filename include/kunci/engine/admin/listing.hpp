@@ -46,7 +46,7 @@ class Listing {
           cursor_{Cursor::from(options.cursor, servers.size())} {
         if (options.page_size == 0) throw std::invalid_argument("kunci: page_size must be positive");
         cursor_.count =
-            cursor_.count == 0 ? usual_size() : (std::min)(cursor_.count, largest_count * usual_size());
+            cursor_.count == 0 ? usual_size() : std::min(cursor_.count, largest_count * usual_size());
     }
 
     /// Call once.
@@ -258,14 +258,14 @@ class Listing {
 
     /// The COUNT grows only in steps, because a few keys say little about the next ones.
     void note_density(std::size_t found, std::size_t searched) {
-        const std::size_t most = (std::min)(4 * cursor_.count, largest_count * usual_size());
+        const std::size_t most = std::min(4 * cursor_.count, largest_count * usual_size());
         // Half a key more than was found, since none would promise that the next ones have none either.
         cursor_.count = std::clamp<std::size_t>(2 * searched * usual_size() / (2 * found + 1), 1, most);
     }
 
-    [[nodiscard]] std::size_t usual_size() const { return (std::min)(options_.page_size, largest_count); }
+    [[nodiscard]] std::size_t usual_size() const { return std::min(options_.page_size, largest_count); }
     [[nodiscard]] std::size_t size_of_step() const {
-        return (std::min)(options_.page_size - size(), options_.names_only ? largest_count : locks_per_step);
+        return std::min(options_.page_size - size(), options_.names_only ? largest_count : locks_per_step);
     }
     /// It aims a little higher, because a page that just falls short costs further round trips.
     [[nodiscard]] std::size_t count_for_step() const {

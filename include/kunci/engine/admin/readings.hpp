@@ -27,7 +27,7 @@ namespace kunci::detail::admin {
 /// Whether only its holders could tell a shared lock from a foreign key. A shared lock always expires.
 [[nodiscard]] inline bool may_be_shared(const LockStatus& lock) {
     return lock.state == LockStatus::State::foreign && lock.has_other_type && !lock.holders &&
-           lock.time_left != (std::chrono::milliseconds::max)();
+           lock.time_left != std::chrono::milliseconds::max();
 }
 
 /// Whether `add_holders` has seen a holder, a reservation or a rest of `hold_at_least`. That the key counts as shared
@@ -67,7 +67,7 @@ inline constexpr std::size_t locks_per_round_trip = 200;
 template <typename Item>
 void in_rounds(std::span<Item> all, const auto& use) {
     for (std::size_t first = 0; first < all.size(); first += locks_per_round_trip)
-        use(all.subspan(first, (std::min)(locks_per_round_trip, all.size() - first)));
+        use(all.subspan(first, std::min(locks_per_round_trip, all.size() - first)));
 }
 
 /// Returns what the copies of the lock key alone tell of the lock `name`.
@@ -79,10 +79,10 @@ void in_rounds(std::span<Item> all, const auto& use) {
     std::map<std::optional<std::string>, std::vector<milliseconds>> times_by_value;
     for (const Copy& copy : copies.found) {
         times_by_value[copy.value].push_back(copy.left);
-        reading.longest_time_left = (std::max)(reading.longest_time_left, copy.left);
+        reading.longest_time_left = std::max(reading.longest_time_left, copy.left);
     }
     const std::size_t quorum = copies.quorum();
-    const auto endless = std::ranges::count(copies.found, (milliseconds::max)(), &Copy::left);
+    const auto endless = std::ranges::count(copies.found, milliseconds::max(), &Copy::left);
     lock.is_stuck = endless > 0 && static_cast<std::size_t>(endless) + copies.errors.size() >= quorum;
     std::string value;
     for (auto& [each, times] : times_by_value) {
@@ -91,8 +91,8 @@ void in_rounds(std::span<Item> all, const auto& use) {
         lock.has_other_type = !each;
         lock.on_servers = times.size();
         std::ranges::sort(times, std::greater{});
-        lock.time_left = times[(std::min)(quorum, times.size()) - 1];  // after that, no quorum has the key
-        reading.is_permanent = (each ? times.front() : lock.time_left) == (milliseconds::max)();
+        lock.time_left = times[std::min(quorum, times.size()) - 1];  // after that, no quorum has the key
+        reading.is_permanent = (each ? times.front() : lock.time_left) == milliseconds::max();
     }
     lock.label = label_of(value);
     if (!value.empty()) {
@@ -132,7 +132,7 @@ inline void run_together(const Servers& servers, std::span<protocol::HoldersQuer
             while (const auto request = queries[i].next_request(SteadyClock::now()))
                 calls.submit(request->node, request->command, request->deadline, i);
             if (queries[i].awaits_outcomes())
-                wake_at = (std::min)(queries[i].wake_at(), wake_at.value_or((TimePoint::max)()));
+                wake_at = std::min(queries[i].wake_at(), wake_at.value_or(TimePoint::max()));
         }
         if (!wake_at) return;
         std::optional<ServerCalls::Done> done = calls.next(*wake_at);

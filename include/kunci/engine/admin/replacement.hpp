@@ -57,9 +57,9 @@ class Replacement {
 
     [[nodiscard]] Command by_script(scripts::Form form) const {
         // The holder of a Redlock could claim a server whose key has ended before the others.
-        const bool expires = lock->longest_time_left != (Milliseconds::max)();
+        const bool expires = lock->longest_time_left != Milliseconds::max();
         const Milliseconds least = outlasts_lease_ ? (expires ? lock->longest_time_left : Milliseconds{0})
-                                                   : (std::min)(notice_, lock->longest_time_left);
+                                                   : std::min(notice_, lock->longest_time_left);
         Command command =
             scripts::call(lock->status.has_other_type ? scripts::break_group : scripts::break_string, form);
         command.add_key(lock->lock_key)
@@ -75,7 +75,7 @@ class Replacement {
     /// For Valkey 8.1, Redis 8.4 and later, where a user can lock without scripts.
     [[nodiscard]] Command by_set() const {
         Command command = Command{"SET"}.add_key(lock->lock_key).add(mark).add("IFEQ").add(seen_);
-        return command.add("PX").add((std::max)(notice_, Milliseconds{1}).count());
+        return command.add("PX").add(std::max(notice_, Milliseconds{1}).count());
     }
     [[nodiscard]] Milliseconds notice_by_set() const { return notice_; }
 
@@ -156,7 +156,7 @@ inline void send_replacements(const Servers& servers, std::span<Replacement> all
                         .value_or(Error{Errc::bad_reply, "the answer to EVAL is not understood"}));
             } else if (outcome.reply().integer() >= 0) {
                 ++all[i].matched;
-                all[i].kept_for = (std::max)(all[i].kept_for, milliseconds{outcome.reply().integer()});
+                all[i].kept_for = std::max(all[i].kept_for, milliseconds{outcome.reply().integer()});
             }
         }
     }

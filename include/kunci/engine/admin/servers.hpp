@@ -262,14 +262,14 @@ class Servers {
     /// Waits for the outcomes, of which each server has so many `open`.
     void collect(ServerCalls& in_flight, std::vector<std::size_t>& open, std::vector<Outcomes>& outcomes,
                  const Haste& haste) const {
-        TimePoint until = (TimePoint::max)();  // each command ends at its own deadline
+        TimePoint until = TimePoint::max();  // each command ends at its own deadline
         while (std::ranges::any_of(open, std::identity{}) && SteadyClock::now() < until) {
             std::optional<ServerCalls::Done> done = in_flight.next(until);
             if (!done) continue;
             outcomes[done->server].of_commands[done->tag] = std::move(done->outcome);
             outcomes[done->server].received_at = SteadyClock::now();
             if (--open[done->server] == 0 && haste.quorum_suffices)
-                until = (std::min)(until, end_of_haste(in_flight, open, outcomes));
+                until = std::min(until, end_of_haste(in_flight, open, outcomes));
         }
     }
 
@@ -281,7 +281,7 @@ class Servers {
             if (open[server] == 0 && !error_in(server, outcomes[server].of_commands.front())) ++answered;
             if (open[server] > 0 && !in_flight.is_dispensable(server)) awaits_working_server = true;
         }
-        if (answered < quorum()) return (TimePoint::max)();
+        if (answered < quorum()) return TimePoint::max();
         return SteadyClock::now() + (awaits_working_server ? moment : std::chrono::milliseconds{0});
     }
 
@@ -298,7 +298,7 @@ class Servers {
         copies.found.push_back(
             {.server = server,
              .value = value.is(Reply::Kind::string) ? std::optional{value.text()} : std::nullopt,
-             .left = left.count() == -1 ? (milliseconds::max)() : (std::max)(left, milliseconds{0}),
+             .left = left.count() == -1 ? milliseconds::max() : std::max(left, milliseconds{0}),
              .read_at = read_at,
              .is_new = !(outcomes[0].reply() == value)});
     }

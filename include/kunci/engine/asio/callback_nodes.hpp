@@ -66,7 +66,7 @@ class CallbackNodes final : public NodesOf<C> {
 
     bool sends_anywhere() const override { return false; }
     bool poll(bool /*is_timed*/) override { return has_left_loop() && !ended_.empty(); }
-    Deadline await() override { return (Deadline::max)(); }
+    Deadline await() override { return Deadline::max(); }
     void rest() override {}
     /// A connection may own objects of the event loop.
     void leave_loop() noexcept override {

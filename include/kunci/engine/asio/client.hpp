@@ -240,15 +240,15 @@ class AsioClient final : public Host,
     void advance() {
         run_at_ = nodes_->run(*engine_, std::exchange(has_timer_fired_, false));
         if (may_rest()) return;
-        const TimePoint next = (std::min)(run_at_, nodes_->await());
-        if (alarm_ <= next && alarm_ != (TimePoint::max)()) return;
+        const TimePoint next = std::min(run_at_, nodes_->await());
+        if (alarm_ <= next && alarm_ != TimePoint::max()) return;
         const TimePoint now = SteadyClock::now();
         const Duration sleep = sleep_from(now, next);
         timer_->expires_after(sleep);
         timer_->async_wait([self = this->shared_from_this()](typename Net::ErrorCode error) {
             if (error) return;
             self->take_turn_after([&] {
-                self->alarm_ = (TimePoint::max)();
+                self->alarm_ = TimePoint::max();
                 self->has_timer_fired_ = true;
             });
         });
@@ -258,7 +258,7 @@ class AsioClient final : public Host,
     void rest() {
         nodes_->rest();
         timer_->cancel();
-        alarm_ = (TimePoint::max)();
+        alarm_ = TimePoint::max();
         self_ = nullptr;  // the turn has another reference
         if (!idle_timer_ || (engine_->is_idle() && !engine_->is_subscribed())) return;
         idle_timer_->set(sleep_from(SteadyClock::now(), run_at_), [weak = this->weak_from_this()] {
@@ -377,8 +377,8 @@ class AsioClient final : public Host,
     std::atomic<int> visits_{0};
     // The context may destroy the handlers that keep a client with releases alive.
     std::shared_ptr<AsioClient> self_;
-    TimePoint run_at_ = (TimePoint::max)();
-    TimePoint alarm_ = (TimePoint::max)();
+    TimePoint run_at_ = TimePoint::max();
+    TimePoint alarm_ = TimePoint::max();
     bool has_timer_fired_ = false;
     bool is_turn_posted_ = false;
     bool is_closed_ = false;

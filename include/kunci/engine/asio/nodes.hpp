@@ -22,7 +22,7 @@ namespace kunci::asio_detail {
 inline constexpr Duration longest_sleep = std::chrono::seconds{1};
 
 [[nodiscard]] inline Duration sleep_from(TimePoint now, TimePoint until) {
-    return (std::min)(saturating_until(now, until), longest_sleep);
+    return std::min(saturating_until(now, until), longest_sleep);
 }
 
 class Host;

@@ -152,7 +152,7 @@ class UseToken {
     UseToken(LockToken& token, std::optional<TimeSpan> ttl) : original_{&token}, ttl_{ttl} {}
     /// Only the server decides on the refresh of a copy.
     UseToken(const LockToken& token, std::optional<TimeSpan> ttl) : copy_{token}, ttl_{ttl} {
-        if (ttl) detail::TokenAccess::known(*copy_).valid_until = (TimePoint::min)();
+        if (ttl) detail::TokenAccess::known(*copy_).valid_until = TimePoint::min();
     }
 
     [[nodiscard]] bool is_release() const { return !ttl_; }

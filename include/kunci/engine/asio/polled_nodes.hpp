@@ -88,12 +88,11 @@ class PolledNodes final : public NodesOf<C> {
     }
 
     Deadline await() override {
-        Deadline until = (Deadline::max)();
+        Deadline until = Deadline::max();
         for (Link& each : links_) {
             each.is_unwatched = !each.descriptors.await(executor_, this->host);
-            if (each.is_unwatched)
-                each.until = (std::min)(each.until, SteadyClock::now() + pause_of_unwatched);
-            until = (std::min)(until, each.until);
+            if (each.is_unwatched) each.until = std::min(each.until, SteadyClock::now() + pause_of_unwatched);
+            until = std::min(until, each.until);
         }
         return until;
     }
@@ -110,14 +109,14 @@ class PolledNodes final : public NodesOf<C> {
     void sleep(std::unique_lock<std::mutex>& lock, Deadline latest) override {
         std::vector<pollfd> polls;
         for (const Link& link : links_) {
-            latest = (std::min)(latest, link.until);
+            latest = std::min(latest, link.until);
             for (const Descriptor& each : link.descriptors.list) {
                 const int events = (each.wants_input ? POLLIN : 0) | (each.wants_room ? POLLOUT : 0);
                 if (events != 0) polls.push_back({each.fd, static_cast<short>(events), 0});
             }
         }
         lock.unlock();
-        const Duration time = (std::min)(saturating_until(SteadyClock::now(), latest), longest_poll);
+        const Duration time = std::min(saturating_until(SteadyClock::now(), latest), longest_poll);
         static_cast<void>(detail::os::poll_for(polls.data(), polls.size(), time));
         lock.lock();
         for (Link& each : links_) {
@@ -148,7 +147,7 @@ class PolledNodes final : public NodesOf<C> {
         typename C::Poller poller;
         std::optional<Completion> outcome;  // the first of those that are ready
         Descriptors<Net> descriptors;
-        Deadline until = (Deadline::max)();
+        Deadline until = Deadline::max();
         bool is_unwatched = false;  // the event loop cannot wait for a descriptor, so time takes its place
     };
 

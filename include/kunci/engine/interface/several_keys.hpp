@@ -58,8 +58,8 @@ class SortedKeys {
 [[nodiscard]] inline std::size_t next_batch_size(std::size_t last, Duration took, Duration timeout) {
     constexpr std::size_t growth = 16;
     constexpr std::size_t most = 1024;
-    const Duration each = (std::max)(took / static_cast<Duration::rep>(last), Duration{1});
-    const auto limit = static_cast<Duration::rep>((std::min)(growth * last, most));
+    const Duration each = std::max(took / static_cast<Duration::rep>(last), Duration{1});
+    const auto limit = static_cast<Duration::rep>(std::min(growth * last, most));
     return static_cast<std::size_t>(std::clamp<Duration::rep>(timeout / 2 / each, 1, limit));
 }
 
@@ -81,7 +81,7 @@ class KeyWalk {
     KeyWalk(const SortedKeys& keys, LockOptions options, TimePoint now, Duration timeout = {})
         : keys_{keys},
           options_{std::move(options)},
-          ends_at_{saturating_add(now, (std::max)(options_.wait_timeout.value(), Duration::zero()))},
+          ends_at_{saturating_add(now, std::max(options_.wait_timeout.value(), Duration::zero()))},
           timeout_{timeout},
           step_began_{now} {}
 
@@ -92,7 +92,7 @@ class KeyWalk {
     /// The caller's options, with the rest of the one wait. Once that is over, each key still gets one try.
     [[nodiscard]] LockOptions options_at(TimePoint now) const {
         LockOptions options = options_;
-        if (ends_at_ != (TimePoint::max)())
+        if (ends_at_ != TimePoint::max())
             options.wait_timeout = now < ends_at_ ? saturating_until(now, ends_at_) : Duration::zero();
         return options;
     }
@@ -110,12 +110,12 @@ class KeyWalk {
     template <typename IsHeld>
     [[nodiscard]] Step after_grant(TimePoint now, IsHeld is_held, std::size_t granted = 1) {
         const Duration took = now - std::exchange(step_began_, now);
-        const Duration time = (std::min)(timeout_, options_.ttl.value() / 4);  // a batch delays refreshes
+        const Duration time = std::min(timeout_, options_.ttl.value() / 4);  // a batch delays refreshes
         const bool may_batch = keys_.size() > few && granted == size_;
         const std::size_t next = may_batch ? next_batch_size(size_, took, time) : 1;
         index_ += granted;
         spare_tries_ = spare_tries_ + granted - (size_ - granted);
-        size_ = std::max<std::size_t>((std::min)({next, spare_tries_, keys_.size() - index_}), 1);
+        size_ = std::max<std::size_t>(std::min({next, spare_tries_, keys_.size() - index_}), 1);
         if (index_ < keys_.size()) return Step::acquire;
         index_ = 0;
         while (lost_ < keys_.size() && is_held(lost_)) ++lost_;
@@ -150,8 +150,8 @@ class KeyWalk {
 /// The earliest `valid_until()` among pointers to tenures.
 template <typename Tenures>
 [[nodiscard]] TimePoint valid_until_of_all(const Tenures& tenures) {
-    TimePoint earliest = (TimePoint::max)();
-    for (const auto& each : tenures) earliest = (std::min)(earliest, each->valid_until());
+    TimePoint earliest = TimePoint::max();
+    for (const auto& each : tenures) earliest = std::min(earliest, each->valid_until());
     return earliest;
 }
 

@@ -58,7 +58,7 @@ class AcquireOperation final : public Operation {
     [[nodiscard]] Deadline latest_begin() const {
         return protocol::Admission::latest_begin(policy_, client_.options.operation_timeout);
     }
-    [[nodiscard]] Deadline end_of_following() const { return (std::min)(latest_begin(), policy_.ends_at()); }
+    [[nodiscard]] Deadline end_of_following() const { return std::min(latest_begin(), policy_.ends_at()); }
 
     [[nodiscard]] bool reads() const { return options_.shared && !options_.limit; }
 

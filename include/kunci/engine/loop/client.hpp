@@ -60,7 +60,7 @@ class LoopClient final : public tasks::Client, tasks::WatchedNodes::Listener {
     [[nodiscard]] bool has_holders() const { return !loss_timer_->empty(); }
     [[nodiscard]] bool is_subscribed() const { return subscriber_ && !subscriber_->has_ended(); }
     [[nodiscard]] bool is_inherited() const { return async_nodes_.is_inherited(); }
-    [[nodiscard]] bool is_shut_down() const { return shut_down_at.load() != (TimePoint::max)(); }
+    [[nodiscard]] bool is_shut_down() const { return shut_down_at.load() != TimePoint::max(); }
 
     /// Delivers the outcomes and messages that have arrived.
     void receive() {
@@ -111,10 +111,10 @@ class LoopClient final : public tasks::Client, tasks::WatchedNodes::Listener {
     IntrusiveList<Unreleased> unreleased;
     Deliveries deliveries;
     std::list<std::stop_source> losses;  ///< See `AsyncEngine::take_loss`.
-    std::atomic<TimePoint> shut_down_at{(TimePoint::max)()};
-    TimePoint due_at = (TimePoint::max)();  ///< When the engine should run next, if a lock is held.
-    Duration shortest_ttl{0};               ///< No lock that is held has a shorter one.
-    protocol::Stall stall;                  ///< The last one that has endangered a lease.
+    std::atomic<TimePoint> shut_down_at{TimePoint::max()};
+    TimePoint due_at = TimePoint::max();  ///< When the engine should run next, if a lock is held.
+    Duration shortest_ttl{0};             ///< No lock that is held has a shorter one.
+    protocol::Stall stall;                ///< The last one that has endangered a lease.
     /// The observer may be gone. The deliveries read this on any thread.
     std::atomic<bool> is_silent{false};
 

@@ -59,13 +59,13 @@ class GuardReleaseOperation final : public ReleaseOperation {
 
     std::optional<TimePoint> advance() override {
         if (!task_) {
-            if (!may_begin() || keeper_->release != this) return (TimePoint::max)();
+            if (!may_begin() || keeper_->release != this) return TimePoint::max();
             if (keeper_->tenure()->is_finished()) {
                 complete(protocol::Result{});
                 return std::nullopt;
             }
             const bool has_requests = keeper_->tenure()->has_requests();
-            if (has_requests && !client_.refresher().let_go(*keeper_, true)) return (TimePoint::max)();
+            if (has_requests && !client_.refresher().let_go(*keeper_, true)) return TimePoint::max();
             const protocol::Grant& grant = keeper_->grant();
             const Duration time = is_last_ ? grant.terms().destructor_timeout() : grant.operation_timeout;
             task_ =
@@ -118,7 +118,7 @@ class TokenReleaseOperation final : public ReleaseOperation {
     std::string_view token() const override { return token_.token(); }
 
     std::optional<TimePoint> advance() override {
-        if (!may_begin()) return (TimePoint::max)();
+        if (!may_begin()) return TimePoint::max();
         if (!task_)
             task_ = std::make_unique<tasks::TokenRelease>(client_, pump_, token_, client_.clock.now());
         if (const std::optional<TimePoint> until = task_->advance()) return until;

@@ -54,12 +54,12 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
         return locked->held(now) ? saturating_until(now, locked->valid_until()) : Duration::zero();
     }
     TimePoint valid_until() override {
-        return client_.is_inherited() ? (TimePoint::min)()
-                                      : (std::min)(tenure()->valid_until(), client_.shut_down_at.load());
+        return client_.is_inherited() ? TimePoint::min()
+                                      : std::min(tenure()->valid_until(), client_.shut_down_at.load());
     }
     FencingToken fencing_token() const override { return grant().fencing_token; }
     LockToken token() override {
-        return client_.is_inherited() ? protocol::token_of(grant(), (TimePoint::min)())
+        return client_.is_inherited() ? protocol::token_of(grant(), TimePoint::min())
                                       : protocol::share_token_of(*tenure());
     }
 

@@ -78,7 +78,7 @@ class LockLoop final : public AsyncEngine {
             tenure->give_up_least_hold();
             abandon(tenure);
         } else if (call.token) {
-            TokenAccess::known(*call.token).taken_until = (TimePoint::min)();
+            TokenAccess::known(*call.token).taken_until = TimePoint::min();
             try {
                 operations_.add<TokenReleaseOperation>(nullptr, *call.token);
             } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
@@ -102,9 +102,9 @@ class LockLoop final : public AsyncEngine {
         client_.run_queue.wake_due(now);
         operations_.run();
         TimePoint next = wind_down_.go_on(now);
-        next = (std::min)(next, client_.run_queue.wake_at(now));
-        if (!has_received_all) next = (std::min)(next, saturating_add(now, protocol::pause_after_exception));
-        client_.due_at = client_.has_holders() ? (std::max)(next, now) : (TimePoint::max)();
+        next = std::min(next, client_.run_queue.wake_at(now));
+        if (!has_received_all) next = std::min(next, saturating_add(now, protocol::pause_after_exception));
+        client_.due_at = client_.has_holders() ? std::max(next, now) : TimePoint::max();
         return next;
     }
 

@@ -191,7 +191,7 @@ class Operations {
 };
 
 inline TimePoint Operation::step() {
-    if (running_in_ == nullptr) return (TimePoint::max)();
+    if (running_in_ == nullptr) return TimePoint::max();
     if (const std::optional<TimePoint> next = is_cut_short_ ? std::nullopt : try_to_advance()) return *next;
     pump_.forget();
     pump_.place.leave();
@@ -199,7 +199,7 @@ inline TimePoint Operation::step() {
     earlier_.reset();
     Operations& all = *std::exchange(running_in_, nullptr);
     all.ended_.splice(all.ended_.end(), all.running_, position_);
-    return (TimePoint::max)();
+    return TimePoint::max();
 }
 
 /// An operation that leaves nothing to clean up. It ends at once when its caller has gone.
@@ -216,7 +216,7 @@ class AskingOperation : public Operation {
             pump_.withdraw_all();
             return std::nullopt;
         }
-        return is_admitted() ? ask() : (TimePoint::max)();
+        return is_admitted() ? ask() : TimePoint::max();
     }
 
     void on_cancel() noexcept final { signal(); }

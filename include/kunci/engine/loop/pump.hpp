@@ -152,7 +152,7 @@ class LoopPump final : public tasks::Pump {
 
 inline void Commands::deliver_ready() {
     if (!calls_) return;
-    while (const std::optional<Completion> next = calls_->next((Deadline::min)())) {
+    while (const std::optional<Completion> next = calls_->next(Deadline::min())) {
         const auto found = sent_.find(Calls::id_of(next->tag));
         if (found == sent_.end()) continue;
         const Sent sent = std::move(found->second);
@@ -180,7 +180,7 @@ class TaskRunner final : Runner {
     const Task& operator*() const { return task_; }
 
   private:
-    TimePoint step() override { return task_.advance().value_or((TimePoint::max)()); }
+    TimePoint step() override { return task_.advance().value_or(TimePoint::max()); }
 
     LoopPump pump_;
     Task task_;

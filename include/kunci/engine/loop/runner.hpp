@@ -87,7 +87,7 @@ class RunQueue {
 
 inline Runner::Runner(RunQueue& queue) : queue_{queue} {
     std::shared_ptr<Runner> unowned{std::shared_ptr<Runner>{}, this};
-    static_cast<void>(queue_.timers_.add(std::move(unowned), (TimePoint::max)()));
+    static_cast<void>(queue_.timers_.add(std::move(unowned), TimePoint::max()));
 }
 
 inline Runner::~Runner() {

@@ -73,7 +73,7 @@ class AcquireAllOperation final : public Operation {
             if (batch_) pump_.withdraw_all();
             return std::nullopt;
         }
-        if (part_ && part_->is_running()) return (TimePoint::max)();
+        if (part_ && part_->is_running()) return TimePoint::max();
         if (part_ && !take_result(part_->get())) return std::nullopt;
         while (!walk_.batch().empty()) {
             if (!batch_) begin_batch();
@@ -89,7 +89,7 @@ class AcquireAllOperation final : public Operation {
         }
         part_.emplace(*this, call().wants_exception);
         engine_.acquire(part_->shared(), walk_.key(), walk_.options_at(client_.clock.now()), purpose_);
-        return (TimePoint::max)();
+        return TimePoint::max();
     }
 
     /// The walk paces its batches, so they wait for no room. But each key takes room, and so shows how much there is.
@@ -180,7 +180,7 @@ class ReleaseAllOperation final : public Operation {
     std::optional<TimePoint> advance() override {
         if (!has_caller()) return std::nullopt;
         for (; ended_ < parts_.size(); ++ended_) {
-            if (parts_[ended_].is_running()) return (TimePoint::max)();
+            if (parts_[ended_].is_running()) return TimePoint::max();
         }
         const AsyncCall* failed = nullptr;
         bool were_ours = false;

@@ -48,14 +48,14 @@ class LoopSubscriber final : public tasks::Subscriber, Runner {
         while (true) {
             const Step step = next_step();
             has_ended_ = step == Step::end;
-            if (has_ended_) return (TimePoint::max)();
+            if (has_ended_) return TimePoint::max();
             if (step == Step::listen || step == Step::pause) return plan_.wake_at(now());
             if (step == Step::close) {
                 close();
             } else if (step == Step::subscribe) {
                 subscribe();
             } else if (is_subscribing_ || check_is_pending()) {
-                return (TimePoint::max)();
+                return TimePoint::max();
             }
         }
     }

@@ -69,13 +69,13 @@ struct Grant {
                 .ttl = terms.ttl,
                 .drift_factor = terms.drift_factor,
                 .operation_timeout = terms.operation_timeout,
-                .refresh_until = terms.auto_refresh ? refreshes.until() : (TimePoint::min)(),
+                .refresh_until = terms.auto_refresh ? refreshes.until() : TimePoint::min(),
                 .taken_until = taken_until,
                 .fencing_token = fencing};
     }
 
     [[nodiscard]] Duration key_ttl() const { return ttl + name.lock_delay(); }
-    [[nodiscard]] bool auto_refresh() const { return refresh_until != (TimePoint::min)(); }
+    [[nodiscard]] bool auto_refresh() const { return refresh_until != TimePoint::min(); }
 
     /// When the request was sent whose reply has made the key certain until `certain_until`.
     [[nodiscard]] TimePoint confirmed_at(TimePoint certain_until) const {
@@ -101,7 +101,7 @@ struct CompactLease {
     [[nodiscard]] std::uint64_t seed(const Grant& grant) const {
         const std::string_view token = grant.name.token();
         std::uint64_t bytes = 0;
-        std::memcpy(&bytes, token.data(), (std::min)(token.size(), sizeof bytes));
+        std::memcpy(&bytes, token.data(), std::min(token.size(), sizeof bytes));
         return bytes + static_cast<std::uint64_t>(key.certain_until().time_since_epoch().count());
     }
 

@@ -80,7 +80,7 @@ class Lease {
         LeaseNode& node = nodes_[0];
         node.key = compact.key;
         node.exchange.overrule({.answer = Verdict::Answer::yes});
-        if (compact.refresh_at != (TimePoint::max)()) node.due = compact.refresh_at;
+        if (compact.refresh_at != TimePoint::max()) node.due = compact.refresh_at;
         phase_ = compact.key.touched() ? Phase::held : Phase::lost;
         try_state_ = Try::granted;
         KUNCI_ASSERT(check_invariants());
@@ -115,9 +115,9 @@ class Lease {
     /// lease expires then, as if it had been held here.
     void resume(TimePoint deadline, const KnownToken& token) {
         KUNCI_ASSERT(phase_ == Phase::idle);
-        remember(token, (TimePoint::max)());
-        resume_until_ = token.knows_validity() ? token.valid_until : (TimePoint::max)();
-        start_try(Phase::resuming, {.deadline = (std::min)(deadline, resume_until_)});
+        remember(token, TimePoint::max());
+        resume_until_ = token.knows_validity() ? token.valid_until : TimePoint::max();
+        start_try(Phase::resuming, {.deadline = std::min(deadline, resume_until_)});
         KUNCI_ASSERT(check_invariants());
     }
 
@@ -175,7 +175,7 @@ class Lease {
 
     /// Makes a release free the lock at once, regardless of `hold_at_least`. For a lock that was lost, or
     /// that the caller never got.
-    void give_up_least_hold() { release_.keep_taken_until((TimePoint::min)()); }
+    void give_up_least_hold() { release_.keep_taken_until(TimePoint::min()); }
 
     /// Moves the next refresh forward to `now` on each node whose last request was sent before `since`.
     /// Returns whether there was such a node.
@@ -245,7 +245,7 @@ class Lease {
         const Verdict* verdict = take_outcome(index, outcome, now);
         // Lease containment: a reply proves no more than the validity from when its request was sent.
         KUNCI_ASSERT(node.key.certain_until() <=
-                     (std::max)(certain_before, saturating_add(node.exchange.sent_at(), terms_.validity())));
+                     std::max(certain_before, saturating_add(node.exchange.sent_at(), terms_.validity())));
         KUNCI_ASSERT(check_invariants());
         return verdict;
     }
@@ -340,7 +340,7 @@ class Lease {
         TimePoint wake = phase_ == Phase::held ? valid_until() : vote().wake_at();
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
             const LeaseNode& node = nodes_[i];
-            if (node.due && !node.exchange.in_flight() && !busy.has(i)) wake = (std::min)(wake, *node.due);
+            if (node.due && !node.exchange.in_flight() && !busy.has(i)) wake = std::min(wake, *node.due);
         }
         return wake;
     }
@@ -441,7 +441,7 @@ class Lease {
     [[nodiscard]] std::optional<CompactLease> compact() const {
         const LeaseNode& node = nodes_.front();
         if (phase_ != Phase::held || quorum_ || !node.is_compact()) return std::nullopt;
-        return CompactLease{node.key, node.due.value_or((TimePoint::max)())};
+        return CompactLease{node.key, node.due.value_or(TimePoint::max())};
     }
 
   private:
@@ -481,7 +481,7 @@ class Lease {
         try_ = std::move(try_terms);
         fencing_.begin();
         fencing_steps_.begin();
-        for (auto& node : nodes_) node.reopen((TimePoint::min)());
+        for (auto& node : nodes_) node.reopen(TimePoint::min());
     }
 
     /// `again`: continues an earlier release, only on the nodes that still need it. Nor does a refused try ask the nodes
@@ -699,7 +699,7 @@ class Lease {
         if (phase_ == Phase::held) return refreshes_.postpone_claim(node, terms_, now);
         node.exchange.withhold(next_verb(index), now);
         node.key.note_sent();  // or the release would count this node as free, though it can grant nothing
-        node.due = (std::min)(now + pause, try_.deadline);
+        node.due = std::min(now + pause, try_.deadline);
     }
 
     /// Call when a node has failed in a try.
@@ -762,7 +762,7 @@ class Lease {
     /// it carries this time.
     [[nodiscard]] std::optional<Duration> expected_end(const LeaseNode& node) const {
         const TimePoint end = node.key.certain_until();
-        if (!usual_time_of_day_ || end == (TimePoint::min)()) return std::nullopt;
+        if (!usual_time_of_day_ || end == TimePoint::min()) return std::nullopt;
         return end.time_since_epoch() + terms_.lock_delay + *usual_time_of_day_;
     }
 
@@ -784,9 +784,9 @@ class Lease {
 
     [[nodiscard]] Deadline request_deadline(TimePoint now) const {
         if (phase_ == Phase::held) {
-            return (std::min)(saturating_add(now, terms_.refresh_timeout()), valid_until());
+            return std::min(saturating_add(now, terms_.refresh_timeout()), valid_until());
         }
-        return (std::min)(
+        return std::min(
             saturating_add(now, terms_.operation_timeout),
             phase_ == Phase::releasing ? release_.ends_at(terms_.operation_timeout) : try_.deadline);
     }
@@ -795,7 +795,7 @@ class Lease {
         [[maybe_unused]] const bool is_trying = phase_ == Phase::acquiring || phase_ == Phase::resuming;
         std::size_t certain_nodes = 0;
         for (const LeaseNode& node : nodes_) {
-            const bool is_certain = node.key.certain_until() != (TimePoint::min)();
+            const bool is_certain = node.key.certain_until() != TimePoint::min();
             KUNCI_ASSERT(!is_certain || node.key.is(KeyRecord::KeyState::ours));
             KUNCI_ASSERT(!is_certain || !release_has_begun());
             KUNCI_ASSERT(node.exchange.verb() != Verb::release || release_has_begun());
@@ -839,7 +839,7 @@ class Lease {
     kunci::detail::NodeSet backlogged_;          // see withhold_acquires_from
     TryTerms try_;                               // of the current try, or else of the last one
     std::optional<Duration> usual_time_of_day_;  // see mend_clock_steps
-    TimePoint resume_until_ = (TimePoint::max)();
+    TimePoint resume_until_ = TimePoint::max();
     std::uint64_t last_id_ = 0;
 };
 

@@ -87,9 +87,8 @@ class PlainAcquire {
         RefreshPlan refreshes{seed};
         refreshes.begin(terms_, granted_at_);
         const std::optional<TimePoint> refresh_at = refreshes.after_success(terms_, sent_at_);
-        return {
-            Grant::of(key_, token_, terms_, refreshes, terms_.taken_until(granted_at_), {}),
-            CompactLease{KeyRecord::granted_until(valid_until_), refresh_at.value_or((TimePoint::max)())}};
+        return {Grant::of(key_, token_, terms_, refreshes, terms_.taken_until(granted_at_), {}),
+                CompactLease{KeyRecord::granted_until(valid_until_), refresh_at.value_or(TimePoint::max())}};
     }
 
   private:
@@ -118,7 +117,7 @@ struct PlainRefresh {
                                                                               grant.key_ttl(), time_of_day);
         };
         const Deadline deadline =
-            (std::min)(saturating_add(sent_at, grant.terms().refresh_timeout()), valid_until);
+            std::min(saturating_add(sent_at, grant.terms().refresh_timeout()), valid_until);
         return std::optional<Request>{std::in_place, NodeIndex{0}, id, Verb::refresh, make, deadline, false};
     }
 
@@ -139,7 +138,7 @@ struct PlainRefresh {
         RefreshPlan refreshes{lease.seed(grant)};
         refreshes.go_on(grant.refresh_until);
         lease.key.make_certain_until(saturating_add(sent_at, terms.validity()));
-        lease.refresh_at = refreshes.after_success(terms, sent_at).value_or((TimePoint::max)());
+        lease.refresh_at = refreshes.after_success(terms, sent_at).value_or(TimePoint::max());
         return lease;
     }
 

@@ -63,7 +63,7 @@ class Tenure {
                                                       kunci::detail::NodeSet backlogged = {}) {
         if (!held(now) || is_refreshing_) return std::nullopt;
         if (!lease_ && now >= grant_.refresh_until)
-            compact_.refresh_at = (TimePoint::max)();  // the caller is late
+            compact_.refresh_at = TimePoint::max();  // the caller is late
         if (!lease_ && (busy.has(0) || now < compact_.refresh_at)) return std::nullopt;
         if (token_is_shared_) time_of_day.reset();
         if (!lease_ && PlainRefresh::fits(compact_))
@@ -94,7 +94,7 @@ class Tenure {
     [[nodiscard]] TimePoint wake_at(kunci::detail::NodeSet busy = {}) const {
         if (lease_) return lease_->wake_at(busy);
         const TimePoint end = compact_.key.certain_until();
-        return busy.has(0) || is_refreshing_ ? end : (std::min)(end, compact_.refresh_at);
+        return busy.has(0) || is_refreshing_ ? end : std::min(end, compact_.refresh_at);
     }
 
     /// When to call `next_request` again. Empty if the tenure is over. A refresh that is due at a busy node is
@@ -103,14 +103,14 @@ class Tenure {
         if (!is_held()) return std::nullopt;
         if (busy.empty()) return wake_at();
         const TimePoint again = saturating_add(now, grant_.terms().refresh_retry_interval());
-        return (std::min)(wake_at(busy), (std::max)(wake_at(), again));
+        return std::min(wake_at(busy), std::max(wake_at(), again));
     }
 
     /// Like `Lease::refresh_if_older`. For a server that may have changed at `since`.
     bool refresh_if_older(TimePoint since, TimePoint now) noexcept {
-        if (!is_held() || since == (TimePoint::min)()) return false;
+        if (!is_held() || since == TimePoint::min()) return false;
         if (lease_) return lease_->refresh_if_older(since, now);
-        const bool is_planned = compact_.refresh_at > now && compact_.refresh_at != (TimePoint::max)();
+        const bool is_planned = compact_.refresh_at > now && compact_.refresh_at != TimePoint::max();
         if (!is_planned || grant_.confirmed_at(certain_until()) >= since) return false;
         compact_.refresh_at = now;
         return true;
@@ -129,7 +129,7 @@ class Tenure {
 
     /// Whether a new guard's grant may be older than `since`. If not, it can skip `refresh_if_older`.
     [[nodiscard]] static bool may_be_older(TimePoint since, TimePoint held_until, Duration ttl) noexcept {
-        return since != (TimePoint::min)() && saturating_add(since, ttl) > held_until;
+        return since != TimePoint::min() && saturating_add(since, ttl) > held_until;
     }
 
     /// What the loss timer finds.
@@ -237,7 +237,7 @@ class Tenure {
 
     /// See `Lease::give_up_least_hold`.
     void give_up_least_hold() noexcept {
-        grant_.taken_until = (TimePoint::min)();
+        grant_.taken_until = TimePoint::min();
         if (lease_) lease_->give_up_least_hold();
     }
 
@@ -305,7 +305,7 @@ class Tenure {
 
     /// Like `valid_until()` while the tenure is held. Afterwards `TimePoint::min()`.
     [[nodiscard]] TimePoint held_until() const noexcept {
-        return is_held() ? certain_until() : (TimePoint::min)();
+        return is_held() ? certain_until() : TimePoint::min();
     }
 
     /// Until when `node` certainly holds our token. `TimePoint::min()` once it has replied that it does not.
@@ -405,7 +405,7 @@ class Tenure {
         if (lease_) lease_->on_time(now);
         const bool goes_on = lease_ ? lease_->phase() == LeasePhase::held : now < end;
         // If a node replied that the key is not ours, the time of the loss is unknown.
-        if (!goes_on) become(State::lost, end == (TimePoint::min)() ? now : (std::min)(now, end));
+        if (!goes_on) become(State::lost, end == TimePoint::min() ? now : std::min(now, end));
     }
 
     void become(State state, TimePoint since) noexcept {
@@ -418,7 +418,7 @@ class Tenure {
         KUNCI_ASSERT(lease_ || compact_.key.is(KeyRecord::KeyState::ours) || !is_held());
         KUNCI_ASSERT(!lease_ || lease_->try_state() == LeaseTry::granted);
         KUNCI_ASSERT(!lease_ || !lease_->release_has_begun() || !is_held());
-        KUNCI_ASSERT(!is_held() || over_since_ == (TimePoint::max)());
+        KUNCI_ASSERT(!is_held() || over_since_ == TimePoint::max());
         KUNCI_ASSERT(!is_held() || !(abandoned_ || is_releasing_ || release_is_certain_ || cleaned_up_));
         KUNCI_ASSERT(!is_refreshing_ || compact_.key.may_revive());
         KUNCI_ASSERT(!is_refreshing_ || !lease_ || !is_held());
@@ -433,7 +433,7 @@ class Tenure {
     // The full state, while it is needed. Invariant: it was granted, and is not released while the tenure is held.
     std::unique_ptr<Lease> lease_;
     // Invariant: max while the tenure is held.
-    TimePoint over_since_ = (TimePoint::max)();
+    TimePoint over_since_ = TimePoint::max();
     // Invariant: while it is `held`, the tenure is not abandoned, being released, released or cleaned up.
     State state_ = State::held;
     bool abandoned_ = false;

@@ -64,15 +64,15 @@ inline void learn_from_release(KnownToken& token, const Result& result) {
 /// the old `valid_until` is no longer trusted: it may have relied on that node.
 inline void learn_from_refresh(KnownToken& token, const Lease& lease, TimePoint now) {
     const kunci::detail::KeyOnNodes before = std::exchange(token.key_on_nodes, lease.key_on_nodes());
-    token.key_on_nodes.ttl = (std::max)(token.key_on_nodes.ttl, before.ttl);
+    token.key_on_nodes.ttl = std::max(token.key_on_nodes.ttl, before.ttl);
     token.key_on_nodes.release_in_doubt = before.for_nodes(token.key_on_nodes.nodes_id).release_in_doubt;
     const bool is_over = lease.try_state() == LeaseTry::refused;
     if (is_over && !token.knows_validity()) {
         token.valid_until = now;
     } else if (is_over || was_refused_somewhere(lease.nodes())) {
-        token.valid_until = (std::min)(token.valid_until, now);
+        token.valid_until = std::min(token.valid_until, now);
     }
-    token.valid_until = (std::max)(token.valid_until, lease.valid_until());
+    token.valid_until = std::max(token.valid_until, lease.valid_until());
 }
 
 }  // namespace kunci::protocol

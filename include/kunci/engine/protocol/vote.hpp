@@ -80,7 +80,7 @@ class Vote {
     /// Called when a try was not granted, the lease is lost, or a release has ended.
     virtual void sum_up(const LeaseNodes& /*nodes*/) noexcept {}
     /// When a pending result must be asked for again, even if no reply comes.
-    [[nodiscard]] virtual TimePoint wake_at() const { return (TimePoint::max)(); }
+    [[nodiscard]] virtual TimePoint wake_at() const { return TimePoint::max(); }
     /// Refreshes that are due by the returned time are sent now.
     [[nodiscard]] virtual TimePoint refreshes_due_until(TimePoint now) const { return now; }
     /// Whether the acquire has used no other token before.

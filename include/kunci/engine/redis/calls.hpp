@@ -76,9 +76,9 @@ class Calls {
 
     void sleep(Deadline until, TimePoint now) {
         polls_.assign(1, {waker_.fd(), POLLIN, 0});
-        until = (std::min)(until, multiplexers_.prepare_poll(polls_));
+        until = std::min(until, multiplexers_.prepare_poll(polls_));
         Duration time = waker_.fall_asleep() ? Limit{until}.longest_sleep(now) : Duration::zero();
-        if (polls_.front().fd < 0) time = (std::min)(time, Waker::longest_sleep_without_descriptor);
+        if (polls_.front().fd < 0) time = std::min(time, Waker::longest_sleep_without_descriptor);
         if (os::poll_for(polls_.data(), polls_.size(), time) <= 0) return;
         if (polls_.front().revents != 0) waker_.clear();
         multiplexers_.receive(polls_);

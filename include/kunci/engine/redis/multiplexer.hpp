@@ -63,7 +63,7 @@ class Multiplexer {
 
         bool notify(ClientLock& /*lock*/) noexcept override {
             // The reason for the notification may be a new reply deadline.
-            multiplexer_.next_end_ = (std::min)(multiplexer_.next_end_, reply_deadline());
+            multiplexer_.next_end_ = std::min(multiplexer_.next_end_, reply_deadline());
             return multiplexer_.waker_.notify();
         }
 
@@ -143,11 +143,11 @@ class Multiplexer {
     /// the time at which the poll must end.
     [[nodiscard]] Deadline prepare_poll(std::vector<pollfd>& polls) {
         const ClientLock lock{dispatcher().mutex};
-        Deadline until = (std::min)(next_end_, retry_at_);
+        Deadline until = std::min(next_end_, retry_at_);
         poll_entries_.reserve(dispatcher().sessions.count());  // nothing below may throw
         polls.reserve(polls.size() + dispatcher().sessions.count());
         dispatcher().sessions.for_each([&](Pipeline& pipeline) {
-            if (pipeline.needs_cleanup()) until = (Deadline::min)();
+            if (pipeline.needs_cleanup()) until = Deadline::min();
             // The helper thread reads the first reply itself: it has time to find out why none arrives.
             const bool is_tried = !pipeline.proven && !pipeline.retired && client_.is_connecting_for_others();
             const bool reads = !pipeline.reading && pipeline.awaited() != 0 && !is_tried;
@@ -205,7 +205,7 @@ class Multiplexer {
     };
 
     /// A limit that has already passed. The thread must block only in poll(2).
-    static constexpr Deadline no_time = (Deadline::min)();
+    static constexpr Deadline no_time = Deadline::min();
 
     [[nodiscard]] Dispatcher& dispatcher() const noexcept { return client_.dispatcher(); }
 
@@ -213,7 +213,7 @@ class Multiplexer {
         while (!fresh_.empty()) {
             Call& call = fresh_.front();
             open_.splice(open_.end(), fresh_, call.position);
-            next_end_ = (std::min)(next_end_, call.limit().deadline());
+            next_end_ = std::min(next_end_, call.limit().deadline());
             dispatcher().queue.add_or_settle(call, lock);
         }
     }
@@ -235,12 +235,12 @@ class Multiplexer {
 
     void end_late_ones(TimePoint now, ClientLock& lock) {
         dispatcher().give_up_unsent(now, lock);
-        Deadline next_end = (Deadline::max)();
+        Deadline next_end = Deadline::max();
         for (auto next = open_.begin(); next != open_.end();) {
             Call& each = *next++;
             if (each.is_late(now)) dispatcher().give_up(each, now, lock);
             if (!each.is_late(now))
-                next_end = (std::min)({next_end, each.limit().deadline(), each.reply_deadline()});
+                next_end = std::min({next_end, each.limit().deadline(), each.reply_deadline()});
         }
         next_end_ = next_end;
     }
@@ -258,7 +258,7 @@ class Multiplexer {
         }
         while (Pipeline* pipeline = sessions.find(&Pipeline::should_send))
             dispatcher().send(*pipeline, now, lock);
-        retry_at_ = (Deadline::max)();
+        retry_at_ = Deadline::max();
         if (sessions.current() == nullptr) reach_server(now, lock);
     }
 
@@ -268,11 +268,11 @@ class Multiplexer {
             return sessions.outage().answer(now, each.limit().deadline());
         });
         if (sessions.connecting()) return;
-        Deadline longest = (Deadline::min)();
+        Deadline longest = Deadline::min();
         for (const Call& each : open_) {
-            if (each.pipeline() == nullptr) longest = (std::max)(longest, each.limit().deadline());
+            if (each.pipeline() == nullptr) longest = std::max(longest, each.limit().deadline());
         }
-        if (longest == (Deadline::min)()) return;
+        if (longest == Deadline::min()) return;
         if (now < sessions.next_attempt()) {
             retry_at_ = sessions.next_attempt();
         } else if (const std::optional<Fault> fault = client_.connect_for_others(longest)) {
@@ -289,10 +289,10 @@ class Multiplexer {
     bool in_charge_ = false;  // other threads may rely on this one, until hand_over()
     CallList fresh_;          // not enqueued yet
     std::vector<PollEntry> poll_entries_;
-    Deadline retry_at_ = (Deadline::max)();  // when to connect again
-    Deadline next_end_ = (Deadline::max)();  // no call is late before this; guarded by the mutex
-    CallList open_;                          // guarded by the mutex
-    CallList settled_;                       // guarded by the mutex
+    Deadline retry_at_ = Deadline::max();  // when to connect again
+    Deadline next_end_ = Deadline::max();  // no call is late before this; guarded by the mutex
+    CallList open_;                        // guarded by the mutex
+    CallList settled_;                     // guarded by the mutex
 };
 
 }  // namespace kunci::detail::redis

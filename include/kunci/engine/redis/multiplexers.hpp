@@ -81,9 +81,9 @@ class Multiplexers {
     }
 
     [[nodiscard]] Deadline prepare_poll(std::vector<pollfd>& polls) {
-        Deadline until = (Deadline::max)();
+        Deadline until = Deadline::max();
         for (Multiplexer& each : all_) {
-            if (!is_forgotten(each)) until = (std::min)(until, each.prepare_poll(polls));
+            if (!is_forgotten(each)) until = std::min(until, each.prepare_poll(polls));
         }
         return until;
     }

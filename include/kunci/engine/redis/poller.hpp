@@ -78,7 +78,7 @@ class PolledSubscription {
             has_input = true;  // a message may have come with the confirmation
         }
         while (has_input && state_ == State::listening) {
-            std::optional<Outcome> next = subscription_.next((Deadline::min)());
+            std::optional<Outcome> next = subscription_.next(Deadline::min());
             if (!next) return;
             if (!next->has_reply()) state_ = State::ended;
             received.push_back(*std::move(next));
@@ -132,8 +132,8 @@ class Poller {
         if (!closed_.empty())
             closed_.remove_if([](const PolledSubscription& each) { return !each.has_thread(); });
         list(descriptors);
-        if (!multiplexers_.has_calls()) until_ = (Deadline::max)();
-        return can_be_woken ? until_ : (std::min)(until_, now + Waker::longest_sleep_without_descriptor);
+        if (!multiplexers_.has_calls()) until_ = Deadline::max();
+        return can_be_woken ? until_ : std::min(until_, now + Waker::longest_sleep_without_descriptor);
     }
 
     [[nodiscard]] std::optional<Completion> next() { return multiplexers_.next(); }
@@ -242,7 +242,7 @@ class Poller {
     FailoverFlag failover_{server_.listeners, waker_};
     Multiplexers multiplexers_{waker_, Multiplexers::Idle::kept};
     std::vector<pollfd> polls_;
-    Deadline until_ = (Deadline::max)();
+    Deadline until_ = Deadline::max();
     std::list<PolledSubscription> subscription_;  // at most one
     std::list<PolledSubscription> closed_;        // their threads may still run
     std::uint64_t subscriptions_ = 0;

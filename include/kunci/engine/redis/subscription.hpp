@@ -80,7 +80,7 @@ class LateSubscription final : MasterFinder {
         try {
             NodeSubscription node{server_.cluster->placeholder(), this};
             const std::stop_callback on_stop{whole_.get_token(), Closer<NodeSubscription>{&node}};
-            if (subscribe(node)) node.discard_until((Deadline::max)());
+            if (subscribe(node)) node.discard_until(Deadline::max());
         } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the stop reports it
         }
         whole_.request_stop();
@@ -136,8 +136,8 @@ class Subscription {
         NodeSubscription& first = parts_.front().node;
         if (parts_.size() == 1) return first.next(until);
         while (true) {
-            std::optional<Outcome> next = first.next((Deadline::min)());
-            const bool has_input = wait_idly(sockets_, next ? (Deadline::min)() : until);
+            std::optional<Outcome> next = first.next(Deadline::min());
+            const bool has_input = wait_idly(sockets_, next ? Deadline::min() : until);
             if (has_input) discard_copies();
             if (next || !has_input) return next;
             if (SteadyClock::now() >= until) return first.next(until);
@@ -200,7 +200,7 @@ class Subscription {
     void discard_copies() {
         std::size_t index = 1;
         for (auto each = std::next(parts_.begin()); each != parts_.end(); ++each, ++index) {
-            if (sockets_[index].revents != 0 && !each->node.discard_until((Deadline::min)())) close();
+            if (sockets_[index].revents != 0 && !each->node.discard_until(Deadline::min())) close();
         }
     }
 

@@ -160,7 +160,7 @@ class Acquire final : protocol::Caller::Owner {
         std::string why_no_quorum;  // if it is not empty, even a grant does not count
         std::optional<protocol::TtlQuery> ttl_query;
         std::optional<protocol::Failure> failure;
-        Duration shortest_step = (Duration::max)();  // of those that got a reply
+        Duration shortest_step = Duration::max();  // of those that got a reply
         bool has_told_of_waiting = false;
     };
     using State = protocol::Caller::State;
@@ -308,7 +308,7 @@ class Acquire final : protocol::Caller::Owner {
         const protocol::StepResult step = m.caller.last_step();
         if (step.found == protocol::LeaseTry::failed) return;
         if (!policy_.waits_for_holder()) return client_.state.lower_step_estimate(step.estimate);
-        m.shortest_step = (std::min)(m.shortest_step, step.estimate);
+        m.shortest_step = std::min(m.shortest_step, step.estimate);
         client_.state.note_step_estimate(m.shortest_step);
     }
 
@@ -320,7 +320,7 @@ class Acquire final : protocol::Caller::Owner {
         last_outcomes_by_ = last_outcomes_by;
         if (machines_) machines_->caller.cancel();
     }
-    [[nodiscard]] bool is_cancelled() const { return last_outcomes_by_ != (TimePoint::max)(); }
+    [[nodiscard]] bool is_cancelled() const { return last_outcomes_by_ != TimePoint::max(); }
 
     [[nodiscard]] bool awaits_last_outcomes() {
         if (is_cancelled()) pump_.withdraw_all();
@@ -375,7 +375,7 @@ class Acquire final : protocol::Caller::Owner {
     [[nodiscard]] std::optional<TimePoint> explain(Machines& m) {
         protocol::HolderFacts holder;
         if (purpose_.holder_ttl && m.caller.is_refused()) {
-            if (!m.caller.report().verdict().holder_ttl && is_asking_ttl(m)) return (TimePoint::max)();
+            if (!m.caller.report().verdict().holder_ttl && is_asking_ttl(m)) return TimePoint::max();
             if (m.ttl_query) holder.ttl = m.ttl_query->answer();
         }
         // A single try without an exception has no message, and may come in a tight loop.
@@ -424,7 +424,7 @@ class Acquire final : protocol::Caller::Owner {
     std::optional<protocol::PlainAcquire> shortcut_;  // set once its command may be sent
     SingleOutcome outcome_;                           // to the shortcut
     std::unique_ptr<Machines> machines_;
-    TimePoint last_outcomes_by_ = (TimePoint::max)();  // set by a cancellation
+    TimePoint last_outcomes_by_ = TimePoint::max();  // set by a cancellation
     bool has_caller_ = true;
     bool is_taken_over_ = false;
 };

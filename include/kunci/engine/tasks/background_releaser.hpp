@@ -260,7 +260,7 @@ class BackgroundReleaser final {
     Lines& lines_;
     protocol::ReleaseQueue queue_;
     std::atomic<bool> wants_retry_{false};
-    std::atomic<Deadline> ends_by_{(Deadline::max)()};
+    std::atomic<Deadline> ends_by_{Deadline::max()};
     std::atomic<NodeSet> backlogged_{};  // Relaxed: an old value sends or withholds one more acquire.
 
     mutable std::mutex mutex_;  // guards all that follows

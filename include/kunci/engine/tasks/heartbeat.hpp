@@ -41,7 +41,7 @@ class Heartbeat {
         std::unique_lock lock{mutex_};
         if (!plan_.note_missing(server, confirmed_at, new_server_at, now)) return;
         lock.unlock();
-        if (review_by((TimePoint::min)())) guards_.wake();
+        if (review_by(TimePoint::min())) guards_.wake();
     } catch (...) {  // NOLINT(bugprone-empty-catch): see the class
     }
 
@@ -52,7 +52,7 @@ class Heartbeat {
     /// Makes the guards due that need a heartbeat.
     void review(TimePoint now) noexcept try {
         // First, so that a guard which the review misses sets it again.
-        review_at_ = (TimePoint::max)();
+        review_at_ = TimePoint::max();
         const std::lock_guard lock{mutex_};
         plan_.begin_review(count_servers(nodes_), shortest_ttl_);
         guards_.rearrange([&](protocol::Timers<Watched>& timers) {
@@ -78,7 +78,7 @@ class Heartbeat {
     /// If not, `take_order` has nothing for any guard.
     [[nodiscard]] bool has_orders() const noexcept {
         return algo::any_of(orders_, [](const Order& each) {
-            return each.chosen != nullptr || each.swept_at != (TimePoint::min)();
+            return each.chosen != nullptr || each.swept_at != TimePoint::min();
         });
     }
 
@@ -90,14 +90,14 @@ class Heartbeat {
         order.chosen = nullptr;
         return now;
     } catch (...) {
-        return (TimePoint::min)();
+        return TimePoint::min();
     }
 
   private:
     /// What the reviews have decided for one server.
     struct Order {
         const Watched* chosen = nullptr;  // only compared, since that guard may be gone
-        TimePoint swept_at = (TimePoint::min)();
+        TimePoint swept_at = TimePoint::min();
     };
 
     [[nodiscard]] Order& order_for(std::size_t server) {
@@ -129,9 +129,9 @@ class Heartbeat {
 
     TimerQueue<Watched>& guards_;
     Transport& nodes_;
-    std::atomic<TimePoint> review_at_{(TimePoint::max)()};
-    std::atomic<Duration> shortest_ttl_{(Duration::max)()};  // of all guards so far
-    std::vector<Order> orders_;                              // by server
+    std::atomic<TimePoint> review_at_{TimePoint::max()};
+    std::atomic<Duration> shortest_ttl_{Duration::max()};  // of all guards so far
+    std::vector<Order> orders_;                            // by server
     std::mutex mutex_;              // taken before that of `guards_`, and that before those of the tenures
     protocol::HeartbeatPlan plan_;  // guarded by mutex_
 };

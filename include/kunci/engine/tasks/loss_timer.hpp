@@ -55,7 +55,7 @@ class LossTimer final : public TimerQueue<Watched> {
         }
         if (is_stopped()) return std::nullopt;  // a poll may have destroyed the client, and then the clock
         const TimePoint next_poll_at = begin_sleep(clock_.now());
-        return heartbeat_ ? (std::min)(next_poll_at, heartbeat_->review_at()) : next_poll_at;
+        return heartbeat_ ? std::min(next_poll_at, heartbeat_->review_at()) : next_poll_at;
     }
 
   private:

@@ -66,7 +66,7 @@ class Refresher : public TimerQueue<protocol::Refreshable> {
     /// Replaces `refresh` by the question if its server must be asked. The refresh then follows at once.
     [[gnu::noinline]] void put_question_first(std::optional<protocol::Request>& refresh) noexcept try {
         SettingsCheck* settings = watched_->settings();
-        all_known_at_ = settings != nullptr ? settings->all_known_at() : (TimePoint::max)();
+        all_known_at_ = settings != nullptr ? settings->all_known_at() : TimePoint::max();
         if (settings == nullptr || watched_->refuses_scripts(refresh->node)) return;
         auto question = settings->begin_asking(*refresh, first_question_id, watched_->new_server_at());
         if (question) held_back_ = std::exchange(refresh, std::move(question));
@@ -79,7 +79,7 @@ class Refresher : public TimerQueue<protocol::Refreshable> {
     WatchedNodes* const watched_;
     protocol::RefreshQueue<TimerQueue> queue_;
     std::optional<protocol::Request> held_back_;
-    TimePoint all_known_at_ = (TimePoint::min)();  // an earlier `SettingsCheck::all_known_at()`
+    TimePoint all_known_at_ = TimePoint::min();  // an earlier `SettingsCheck::all_known_at()`
 };
 
 }  // namespace kunci::detail::tasks

@@ -28,7 +28,7 @@ class Release {
         if (!lease_ && is_plain_) [[likely]] {
             if (!std::exchange(is_sent_, true))
                 pump_.send_single({0, plain_.command(), plain_.sent_at, plain_.deadline}, outcome_);
-            if (pump_.has_requests()) return (TimePoint::max)();
+            if (pump_.has_requests()) return TimePoint::max();
             result_.was_ours = protocol::PlainRelease::is_released_by(outcome_.get());
             if (result_.was_ours) [[likely]] {
                 client_.lines.note_release(plain_.key);

@@ -134,7 +134,7 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
             } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; a refresh or its event is missed
             }
             is_missing =
-                certain_before != (TimePoint::min)() && locked->certain_until(node) == (TimePoint::min)();
+                certain_before != TimePoint::min() && locked->certain_until(node) == TimePoint::min();
             // The reply may have come from the old server.
             locked->refresh_if_older(client.nodes->new_server_at(), now);
             locked->compact();
@@ -189,12 +189,12 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     /// Returns whether any is due now. A new server gets one if no refresh is planned, as shortly before `max_hold`.
     [[nodiscard]] bool plan_heartbeats(Client& client, TimePoint new_server_at, TimePoint now) {
         Heartbeat* heartbeat = client.loss_timer().heartbeat();
-        if (heartbeat == nullptr || (new_server_at == (TimePoint::min)() && !heartbeat->has_orders()))
+        if (heartbeat == nullptr || (new_server_at == TimePoint::min() && !heartbeat->has_orders()))
             return false;
         bool any = false;
         for (protocol::NodeIndex node = 0; node < client.nodes->nodes(); ++node) {
-            const TimePoint since = (std::max)(heartbeat->take_order(*this, node, now), new_server_at);
-            if (since != (TimePoint::min)()) any |= tenure()->send_heartbeat_if_older(node, since, now);
+            const TimePoint since = std::max(heartbeat->take_order(*this, node, now), new_server_at);
+            if (since != TimePoint::min()) any |= tenure()->send_heartbeat_if_older(node, since, now);
         }
         return any;
     }
@@ -204,7 +204,7 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
         const Locked locked = tenure();
         if (locked->held_until() <= now || now >= grant().refresh_until) return std::nullopt;
         const TimePoint end = locked->certain_until(node);
-        const bool is_lacking = end == (TimePoint::min)();
+        const bool is_lacking = end == TimePoint::min();
         return {{.ttl = grant().ttl,
                  .confirmed_at = is_lacking ? acquired_at_ : grant().confirmed_at(end),
                  .is_lacking = is_lacking}};

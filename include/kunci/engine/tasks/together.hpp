@@ -68,7 +68,7 @@ class Together {
         Part* next_ = nullptr;
         std::size_t first_awaited_ = 0;
         std::atomic<bool> is_woken_{false};
-        std::optional<TimePoint> until_ = (TimePoint::min)();  // empty once the task has ended
+        std::optional<TimePoint> until_ = TimePoint::min();  // empty once the task has ended
     };
 
     /// Both must outlive this. REQUIRES: `pump` can have many requests in flight.
@@ -82,7 +82,7 @@ class Together {
         for (Part* each = first_; each != nullptr; each = each->next_) {
             std::optional<TimePoint>& until = each->until_;
             if (until && (each->is_woken_.exchange(false) || now >= *until)) until = each->advance();
-            if (until) next = (std::min)(next.value_or(*until), each->is_woken_ ? now : *until);
+            if (until) next = std::min(next.value_or(*until), each->is_woken_ ? now : *until);
         }
         if (!next) pump_.withdraw_all();
         return next;

@@ -59,7 +59,7 @@ class FencedClient final : public Store {
     const Duration operation_timeout_;
     // The time of the last reply. Before the first reply it is max, so that no PING is sent.
     // Relaxed: it only decides whether a PING goes first. The server checks the fencing token either way.
-    std::atomic<TimePoint> answered_at_{(TimePoint::max)()};
+    std::atomic<TimePoint> answered_at_{TimePoint::max()};
 };
 
 }  // namespace kunci::detail::threads

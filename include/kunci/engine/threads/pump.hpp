@@ -127,7 +127,7 @@ class ThreadPump : public tasks::Pump {
     }
 
     void deliver_ready() {
-        while (has_requests() && deliver_next((Deadline::min)())) {
+        while (has_requests() && deliver_next(Deadline::min())) {
         }
     }
 

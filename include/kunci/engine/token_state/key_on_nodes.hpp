@@ -17,7 +17,7 @@ struct KeyOnNodes {
     NodeSet confirmed = {};
     /// Nodes where the key certainly holds our token until `certain_until`.
     NodeSet certain = {};
-    TimePoint certain_until = (TimePoint::min)();
+    TimePoint certain_until = TimePoint::min();
     /// Nodes where the key is not ours, as far as their replies show.
     NodeSet absent = {};
     /// Nodes where an unanswered command may still create or extend the key.

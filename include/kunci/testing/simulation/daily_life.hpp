@@ -67,7 +67,7 @@ class DailyLife {
     [[nodiscard]] static Duration longest_wait(const World& world) {
         // The life of a dead holder's key.
         const Duration life = world.lock.ttl.value() + world.lock.lock_delay.value();
-        const Duration turn = (std::max)(life, world.lock.hold_at_least.value()) + world.longest_hold;
+        const Duration turn = std::max(life, world.lock.hold_at_least.value()) + world.longest_hold;
         return 8 * life + 2 * static_cast<int>(world.clients * world.threads) * turn;
     }
     /// Returns the time by which every thread must have ended.
@@ -188,7 +188,7 @@ class DailyLife {
         const LockOptions& options = simulation_.world().lock;
         const TimePoint end = client_.clock().now() + span;
         while (true) {
-            client_.sleep((std::min)(options.ttl.value() / 3, end - client_.clock().now()));
+            client_.sleep(std::min(options.ttl.value() / 3, end - client_.clock().now()));
             std::error_code error;
             const bool is_refused =
                 options.auto_refresh && !client_.locks().refresh(token, options.ttl, error) && !error;

@@ -73,7 +73,7 @@ class Exposure {
     void note_wipes(const SimulatedServer& server, State& state, Duration now) {
         state.wiped_at = server.wiped_at(guard_.key, guard_.token, Duration::zero());
         if (!state.wiped_at) return;
-        wiped_at_ = (std::max)(wiped_at_, state.wiped_at);
+        wiped_at_ = std::max(wiped_at_, state.wiped_at);
         if (*state.wiped_at <= recovery_.completed_by(guard_.since)) excuse(now);
     }
 
@@ -81,15 +81,15 @@ class Exposure {
         const State& state = states_[server];
         Duration by = recovery_.retried_by(guard_.client, server, guard_.ttl);
         if (state.wiped_at) {
-            const Duration since = (std::max)(*state.wiped_at, guard_.since);
-            by = (std::max)(by, recovery_.restored_by(guard_.client, server, since, guard_.ttl));
+            const Duration since = std::max(*state.wiped_at, guard_.since);
+            by = std::max(by, recovery_.restored_by(guard_.client, server, since, guard_.ttl));
         }
         if (!state.blocked_at) return by;
-        const Duration lacks_since = (std::max)(state.lost_key_at, guard_.since);
+        const Duration lacks_since = std::max(state.lost_key_at, guard_.since);
         const Duration claimed_by = recovery_.claimed_again_by(lacks_since, *state.blocked_at, guard_.ttl);
-        if (claimed_by <= by || recovery_.may_have_orphans) return (std::max)(by, claimed_by);
-        const Duration claims_from = (std::max)(by, recovery_.completed_by(guard_.since));
-        return (std::min)(claimed_by, claims_from + recovery_.longest_contention());
+        if (claimed_by <= by || recovery_.may_have_orphans) return std::max(by, claimed_by);
+        const Duration claims_from = std::max(by, recovery_.completed_by(guard_.since));
+        return std::min(claimed_by, claims_from + recovery_.longest_contention());
     }
 
     /// The loss may show only when the lease runs out.

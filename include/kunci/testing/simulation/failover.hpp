@@ -74,7 +74,7 @@ class Failovers {
         Failover failover;
         failover.lag = one_of(4) == 0 ? Duration::zero() : up_to(ttl / 2);
         failover.at = now + failover.lag;
-        failover.cause = static_cast<Failover::Cause>((std::min)(one_of(4), Duration::rep{2}));
+        failover.cause = static_cast<Failover::Cause>(std::min(one_of(4), Duration::rep{2}));
         if (failover.cause != Failover::Cause::by_hand) failover.outage = up_to(ttl / 2);
         failover.moment = static_cast<Failover::Switch>(one_of(3));
         const Duration longest = one_of(2) == 0 ? world.longest_latency : ttl / 2;
@@ -111,8 +111,7 @@ class Failovers {
 
     [[nodiscard]] static Duration begin_of(const Failover& failover) { return failover.at - failover.lag; }
     [[nodiscard]] static Duration end_of(const Failover& failover) {
-        const Duration last =
-            failover.delays.empty() ? Duration::zero() : (std::ranges::max)(failover.delays);
+        const Duration last = failover.delays.empty() ? Duration::zero() : std::ranges::max(failover.delays);
         return failover.at + failover.outage + last;
     }
 

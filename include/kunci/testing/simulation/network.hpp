@@ -161,7 +161,7 @@ class Network {
     void send_behind(const Message& message, const Command& command) {
         if (!message.arrives_ever) return;
         const Duration arrival =
-            (std::max)(timeline_.now() + world_.shortest_latency, message.arrives + Duration{1});
+            std::max(timeline_.now() + world_.shortest_latency, message.arrives + Duration{1});
         auto behind = std::make_shared<Message>(Message{command, 0, message.link, nullptr, message.number});
         behind->epoch = message.epoch;
         timeline_.plan(arrival, [this, behind] { arrive(behind); });
@@ -237,7 +237,7 @@ class Network {
         const bool breaks = befalls(Mishap::Kind::broken_link, message, likely.broken_link);
         const bool is_late = befalls(Mishap::Kind::late_request, message, likely.late_request);
         const Duration delay = is_late ? lateness(message, Mishap::Kind::late_request) : latency(message, 0);
-        to->last_arrival = (std::max)(timeline_.now() + delay, to->last_arrival);
+        to->last_arrival = std::max(timeline_.now() + delay, to->last_arrival);
         const Outcome outcome = breaks ? Outcome{Fault::maybe_executed("simulated: connection reset")}
                                        : Outcome{Reply::string(std::string{text})};
         timeline_.plan(to->last_arrival, [this, to, outcome] {
@@ -258,7 +258,7 @@ class Network {
         const bool happens = !is_calm_ && chance_.befalls(mishap(kind, message), likelihood);
         if (!happens) return false;
         trace_.note([&](auto& out) { out << "network   " << mishap(kind, message); });
-        message.link->troubled_at = (std::max)(message.link->troubled_at, timeline_.now());
+        message.link->troubled_at = std::max(message.link->troubled_at, timeline_.now());
         return true;
     }
 
@@ -291,10 +291,10 @@ class Network {
             message->is_late = true;
         } else {
             message->arrives =
-                (std::max)(timeline_.now() + link.delay + latency(*message, 0), link.last_arrival);
+                std::max(timeline_.now() + link.delay + latency(*message, 0), link.last_arrival);
             link.last_arrival = message->arrives + world_.time_per_command;
             if (link.delay + world_.time_per_command > Duration::zero())
-                link.troubled_at = (std::max)(link.troubled_at, message->arrives);
+                link.troubled_at = std::max(link.troubled_at, message->arrives);
         }
         timeline_.plan(message->arrives, [this, message] { arrive(message); });
         if (befalls(Mishap::Kind::second_copy, *message, world_.likelihoods.second_copy)) {
@@ -336,7 +336,7 @@ class Network {
         if ((message->inbox == nullptr && !kunci::detail::annotations_of(message->command).late_reply) ||
             befalls(Mishap::Kind::lost_reply, *message, world_.likelihoods.lost_reply))
             return;
-        const Duration at = (std::max)(timeline_.now() + latency(*message, 2), link.last_reply);
+        const Duration at = std::max(timeline_.now() + latency(*message, 2), link.last_reply);
         link.last_reply = at;
         message->reply = std::move(reply);
         message->origin = Chance::join(message->session, server.runs());

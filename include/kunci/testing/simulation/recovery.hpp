@@ -34,20 +34,20 @@ class Recovery {
     [[nodiscard]] Duration answered_by(std::size_t client, std::size_t server, Duration since,
                                        Duration ttl) const {
         const Network::Link& link = link_of(client, server);
-        if (link.old_epoch || !link.server->is_up()) return (Duration::max)();
+        if (link.old_epoch || !link.server->is_up()) return Duration::max();
         const Duration switched_at = link.switched_at.value_or(Duration::zero());
-        const Duration fault_at = (std::max)(
+        const Duration fault_at = std::max(
             {link.troubled_at, link.cut_until, link.machine->paused_until, link.server->restarted_at()});
         const Duration retried_at = fault_at + world_.client.operation_timeout.value() + ttl / 3;
         const bool has_fault = fault_at > Duration::zero() && fault_at >= switched_at;
-        return (std::max)(since, has_fault ? retried_at : switched_at) + few_round_trips();
+        return std::max(since, has_fault ? retried_at : switched_at) + few_round_trips();
     }
 
     /// The same for all servers.
     [[nodiscard]] Duration answered_by(std::size_t client, Duration since, Duration ttl) const {
         Duration last{0};
         for (std::size_t server = 0; server < world_.servers; ++server)
-            last = (std::max)(last, answered_by(client, server, since, ttl));
+            last = std::max(last, answered_by(client, server, since, ttl));
         return last;
     }
 
@@ -64,11 +64,11 @@ class Recovery {
     [[nodiscard]] Duration noticed_by(std::size_t client, std::size_t server, Duration since,
                                       Duration ttl) const {
         const Network::Link& link = link_of(client, server);
-        if (!link.server->is_up()) return (Duration::max)();
+        if (!link.server->is_up()) return Duration::max();
         // A claim that is late or doubled can bring back the very key that the heartbeat asks for.
         const Duration fault_at =
-            (std::max)({link.troubled_at, link.cut_until, link.found_down_at, link.late_arrival_at});
-        return (std::max)({since, link.machine->paused_until, timed_out_by(fault_at)}) +
+            std::max({link.troubled_at, link.cut_until, link.found_down_at, link.late_arrival_at});
+        return std::max({since, link.machine->paused_until, timed_out_by(fault_at)}) +
                longest_silence(link, ttl) + few_round_trips();
     }
 
@@ -77,7 +77,7 @@ class Recovery {
     [[nodiscard]] Duration restored_by(std::size_t client, std::size_t server, Duration since,
                                        Duration ttl) const {
         const Duration noticed = noticed_by(client, server, since, ttl);
-        return noticed == (Duration::max)() ? noticed : noticed + few_round_trips();
+        return noticed == Duration::max() ? noticed : noticed + few_round_trips();
     }
 
     /// Returns the time by which a guard that was granted at `since` must have claimed the servers that its acquire
@@ -89,22 +89,22 @@ class Recovery {
     /// Returns the time by which a guard must have repeated what a fault has kept from `server`.
     [[nodiscard]] Duration retried_by(std::size_t client, std::size_t server, Duration ttl) const {
         const Network::Link& link = link_of(client, server);
-        if (!link.server->is_up()) return (Duration::max)();
+        if (!link.server->is_up()) return Duration::max();
         const Duration fault_at =
-            (std::max)({link.troubled_at, link.cut_until, link.machine->paused_until, link.found_down_at});
+            std::max({link.troubled_at, link.cut_until, link.machine->paused_until, link.found_down_at});
         if (fault_at == Duration::zero()) return fault_at;
         // The confirmation before a key is restored is a regular refresh, which is retried after `ttl / 20`.
         const bool is_new_server = fault_at == link.found_down_at && link.server->has_restarted_empty();
         const Duration pause = is_new_server ? longest_silence(link, ttl)
-                                             : (std::max)(longest_silence(link, ttl), in_true_time(ttl / 20));
-        return timed_out_by(fault_at) + (std::min)(pause, slowest_retry(ttl)) + few_round_trips();
+                                             : std::max(longest_silence(link, ttl), in_true_time(ttl / 20));
+        return timed_out_by(fault_at) + std::min(pause, slowest_retry(ttl)) + few_round_trips();
     }
 
     /// Returns the time by which a guard that has lacked its key from `since` on must have claimed it again, if another
     /// key was in the way until `last`. The pause between its claims grows with that time.
     [[nodiscard]] Duration claimed_again_by(Duration since, Duration last, Duration ttl) const {
         const Duration pause = in_true_time((last - since) / 8 + first_claim_pause);
-        return last + (std::min)(pause, slowest_retry(ttl)) + few_round_trips();
+        return last + std::min(pause, slowest_retry(ttl)) + few_round_trips();
     }
 
     /// Returns for how long the waiters and the tries of rivals may keep a guard from a server.

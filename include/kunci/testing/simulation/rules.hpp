@@ -104,7 +104,7 @@ class Rules {
               fencing_token_{token.fencing_token()},
               lock_delay_{options.lock_delay.value()},
               valid_until_{std::move(valid_until)} {
-            if (options.limit) limit_ = (std::min)(limit_, static_cast<double>(*options.limit));
+            if (options.limit) limit_ = std::min(limit_, static_cast<double>(*options.limit));
             if (valid_until_() > clock_.now() && !rules_.is_lost_by_servers(*this)) rules_.note_tenure(*this);
             rules_.watches_.push_back(this);
         }
@@ -220,7 +220,7 @@ class Rules {
         if (token && tenure < last_user_)
             breaks("fencing", "tenure " + std::to_string(tenure) + " is let in after tenure " +
                                   std::to_string(last_user_));
-        last_user_ = (std::max)(last_user_, tenure);
+        last_user_ = std::max(last_user_, tenure);
         return true;
     }
 
@@ -266,7 +266,7 @@ class Rules {
                 !is_quorum(count_keeping(*each, timeline_.now())))
                 continue;
             Group& group = groups[each->key_];
-            group.limit = (std::min)(group.limit, each->limit_);
+            group.limit = std::min(group.limit, each->limit_);
             if (++group.holders > group.limit) {
                 breaks("limit", who(*each) + " is holder " + lua_whole(group.holders) +
                                     " of a lock with the limit " + lua_whole(group.limit));
@@ -322,12 +322,12 @@ class Rules {
             const std::optional<Duration> at = servers_[i].wiped_at(watch.key_, watch.token_, until);
             if (!at || servers_[i].keeps(watch.key_, watch.token_, until)) continue;
             ++wiped.servers;
-            const Duration since = (std::max)(*at, watch.since_);
+            const Duration since = std::max(*at, watch.since_);
             const Duration noticed_by =
                 watch.refreshed_ttl_
                     ? recovery_.noticed_by(watch.machine_.number, i, since, *watch.refreshed_ttl_)
-                    : (Duration::max)();
-            wiped.noticed_by = (std::max)(wiped.noticed_by, noticed_by);
+                    : Duration::max();
+            wiped.noticed_by = std::max(wiped.noticed_by, noticed_by);
         }
         return wiped;
     }
@@ -364,7 +364,7 @@ class Rules {
         if (std::ranges::any_of(servers_, has_key)) return wait.free_since_.reset();
         if (!wait.free_since_) wait.free_since_ = timeline_.now();
         const Duration answered_by = recovery_.answered_by(wait.client_, *wait.free_since_, wait.ttl_);
-        const Duration now = (std::min)(timeline_.now(), wait.ends_at_ - recovery_.longest_rest_of_wait());
+        const Duration now = std::min(timeline_.now(), wait.ends_at_ - recovery_.longest_rest_of_wait());
         if (now - wait.longest_pause_ > answered_by)
             breaks("failover_wait",
                    "client " + std::to_string(wait.client_) + " waits for a lock that is free");

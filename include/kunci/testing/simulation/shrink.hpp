@@ -40,14 +40,14 @@ class Shrinking {
             bool is_smaller = false;
             for (std::size_t from = 0; from < mishaps.size() && !is_smaller && tried < most_;
                  from += size, ++tried) {
-                is_smaller = try_without(from, (std::min)(from + size, mishaps.size()));
+                is_smaller = try_without(from, std::min(from + size, mishaps.size()));
             }
             if (is_smaller) {
-                parts = (std::max)(parts - 1, std::size_t{2});
+                parts = std::max(parts - 1, std::size_t{2});
             } else if (size == 1) {
                 return;
             } else {
-                parts = (std::min)(2 * parts, mishaps.size());
+                parts = std::min(2 * parts, mishaps.size());
             }
         }
     }
@@ -57,9 +57,9 @@ class Shrinking {
     void try_shorter_runs() {
         World world = found_.world;
         world.only.reset();
-        world.clients = (std::min)(world.clients, std::size_t{2});
+        world.clients = std::min(world.clients, std::size_t{2});
         world.threads = 1;
-        world.duration = (std::min)(world.duration, 3 * world.lock.ttl.value());
+        world.duration = std::min(world.duration, 3 * world.lock.ttl.value());
         for (std::size_t tried = 0; tried < most_; ++tried) {
             const std::uint64_t seed = found_.seed + tried;
             Schedule schedule = simulate(world, seed);

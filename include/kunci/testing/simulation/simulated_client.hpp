@@ -53,7 +53,7 @@ class SimulatedClient {
 
     /// Pauses all threads of this client for `span`. Blocks the calling thread if it is one of them.
     void pause(TimeSpan span) {
-        machine_.paused_until = (std::max)(machine_.paused_until, timeline_.after(span));
+        machine_.paused_until = std::max(machine_.paused_until, timeline_.after(span));
         const auto* calling = threads_.running_task();
         if (calling == nullptr || &calling->machine != &machine_) return;
         while (timeline_.now() < machine_.paused_until) threads_.sleep_until(machine_.paused_until);

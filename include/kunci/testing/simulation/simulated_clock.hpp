@@ -37,7 +37,7 @@ class Rate {
     /// `period`, then back for `period`, and so on.
     [[nodiscard]] Duration shown(Duration true_time, Duration period) const {
         const Duration since = true_time % (2 * period);
-        const Duration gained = (std::min)(since, 2 * period - since);
+        const Duration gained = std::min(since, 2 * period - since);
         return true_time + (shown(gained) - gained);
     }
 
@@ -64,7 +64,7 @@ class SimulatedClock final : public Clock {
     /// later than any simulation lasts.
     [[nodiscard]] Duration true_time(TimePoint instant) const {
         constexpr Duration horizon = std::chrono::hours{24 * 365};
-        if (instant > TimePoint{start + horizon}) return (Duration::max)();
+        if (instant > TimePoint{start + horizon}) return Duration::max();
         if (instant <= TimePoint{start}) return Duration::zero();
         return rate_.true_time(instant.time_since_epoch() - start);
     }

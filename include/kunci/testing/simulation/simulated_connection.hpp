@@ -106,7 +106,7 @@ class SimulatedConnection::Calls final : detail::Network::Inbox {
                 return std::nullopt;
             }
             sleeper_ = &threads_->calling_task();
-            threads_->sleep_until(clock_->true_time((std::min)(until, earliest->deadline)));
+            threads_->sleep_until(clock_->true_time(std::min(until, earliest->deadline)));
             sleeper_ = nullptr;
         }
     }

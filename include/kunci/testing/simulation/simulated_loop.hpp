@@ -74,7 +74,7 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
     }
     bool refresh(const LockToken& token, TimeSpan ttl, std::error_code* error) override {
         LockToken copy = token;
-        kunci::detail::TokenAccess::known(copy).valid_until = (TimePoint::min)();
+        kunci::detail::TokenAccess::known(copy).valid_until = TimePoint::min();
         return refresh(copy, ttl, error);
     }
 
@@ -211,7 +211,7 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
     void await(Call& call) {
         if (!thread_.started()) thread_.start([this] { run(); });
         nodes_.wake();
-        while (!call.is_complete) clock_.sleep_until(call.wakeup, (TimePoint::max)());
+        while (!call.is_complete) clock_.sleep_until(call.wakeup, TimePoint::max());
     }
 
     /// It sleeps without a limit while the engine is idle, as a real event loop may.
@@ -223,7 +223,7 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
             for (const auto& callback : deliveries.callbacks) callback();
             for (const auto& call : deliveries.calls) call->complete(true);
             if (is_closed_ && engine_->is_idle()) return;
-            nodes_.wait(engine_->is_idle() ? (TimePoint::max)() : next);
+            nodes_.wait(engine_->is_idle() ? TimePoint::max() : next);
         }
     }
 

@@ -63,7 +63,7 @@ class SimulatedNodes final : public kunci::detail::AsyncNodes, FailoverListener 
     void withdraw(std::size_t /*node*/, std::uint64_t /*tag*/) override {}
     std::optional<Completion> next_outcome() override {
         std::optional<Completion> next = std::exchange(arrived_, std::nullopt);
-        if (!next) next = calls_.next((Deadline::min)());
+        if (!next) next = calls_.next(Deadline::min());
         if (next) --in_flight_;
         return next;
     }

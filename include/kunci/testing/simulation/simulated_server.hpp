@@ -76,7 +76,7 @@ class SimulatedServer {
     [[nodiscard]] const Keyspace::Entry* find(std::string_view key,
                                               Duration true_time = Duration::zero()) const {
         const Keyspace::Entry* entry = redis_.find(key);
-        return entry != nullptr && lasts(*entry, (std::max)(true_time, timeline_.now())) ? entry : nullptr;
+        return entry != nullptr && lasts(*entry, std::max(true_time, timeline_.now())) ? entry : nullptr;
     }
 
     /// Returns a key with this prefix that never expires, or an empty string if there is none.
@@ -125,7 +125,7 @@ class SimulatedServer {
     /// \private
     /// Returns true if `token` is the value of `key`, or a member of its group, until `true_time`.
     [[nodiscard]] bool keeps(std::string_view key, std::string_view token, Duration true_time) const {
-        return keeps(redis_.find(key), token, (std::max)(true_time, timeline_.now()));
+        return keeps(redis_.find(key), token, std::max(true_time, timeline_.now()));
     }
     /// \private
     /// Returns the last millisecond of the server's time in which `token` is under `key`, if it is there now.
@@ -165,7 +165,7 @@ class SimulatedServer {
                                                    Duration true_time) const {
         std::optional<Duration> last;
         for (const Wipe& each : wipes_) {
-            if (keeps(each.before.find(key), token, (std::max)(true_time, each.at))) last = each.at;
+            if (keeps(each.before.find(key), token, std::max(true_time, each.at))) last = each.at;
         }
         return last;
     }
@@ -185,14 +185,14 @@ class SimulatedServer {
     [[nodiscard]] static std::optional<std::chrono::milliseconds> end_in(const Keyspace::Entry* entry,
                                                                          std::string_view token) {
         if (entry == nullptr) return std::nullopt;
-        const auto end = entry->expires_at.value_or((std::chrono::milliseconds::max)());
+        const auto end = entry->expires_at.value_or(std::chrono::milliseconds::max());
         if (const auto* value = std::get_if<std::string>(&entry->value))
             return *value == token ? std::optional{end} : std::nullopt;
         if (!entry->is_sorted_set) return std::nullopt;
         const auto& scores = std::get<Keyspace::Hash>(entry->value);
         const auto member = scores.find(token);
         if (member == scores.end()) return std::nullopt;
-        return (std::min)(end, std::chrono::milliseconds{detail::to_integer(member->second).value_or(0) - 1});
+        return std::min(end, std::chrono::milliseconds{detail::to_integer(member->second).value_or(0) - 1});
     }
 
     [[nodiscard]] bool keeps(const Keyspace::Entry* entry, std::string_view token, Duration true_time) const {

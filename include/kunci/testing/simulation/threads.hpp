@@ -101,7 +101,7 @@ class Threads final : public kunci::detail::Scheduler {
     void sleep_until(Duration until) {
         Task& task = calling_task();
         if (!std::exchange(task.woken, false)) {
-            if (until != (Duration::max)()) {
+            if (until != Duration::max()) {
                 timeline_.plan(until, [&task, wait = task.waits] {
                     if (wait == task.waits) task.threads.wake(task);
                 });
@@ -157,7 +157,7 @@ class Threads final : public kunci::detail::Scheduler {
     void wait(const void* condition) override {
         Task& task = calling_task();
         task.condition = condition;
-        sleep_until((Duration::max)());
+        sleep_until(Duration::max());
         task.condition = nullptr;
     }
     void notify_all(const void* condition) noexcept override {
@@ -171,7 +171,7 @@ class Threads final : public kunci::detail::Scheduler {
         while (size > 0) {
             const std::uint64_t number =
                 chance_.draw(Chance::join(~std::uint64_t{machine.number}, ++machine.random_numbers));
-            const std::size_t part = (std::min)(size, sizeof number);
+            const std::size_t part = std::min(size, sizeof number);
             std::memcpy(at, &number, part);
             at += part;
             size -= part;

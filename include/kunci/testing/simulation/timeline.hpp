@@ -20,7 +20,7 @@ class Timeline {
     [[nodiscard]] Duration now() const { return now_; }
     /// Returns `now() + span`. Caps `span` at one year, which is longer than any simulation.
     [[nodiscard]] Duration after(TimeSpan span) const {
-        return now_ + (std::min)(span.value(), Duration{std::chrono::hours{24 * 365}});
+        return now_ + std::min(span.value(), Duration{std::chrono::hours{24 * 365}});
     }
 
     /// Schedules `action` for `at`, or for now if `at` has passed. Actions for the same time run in the order
@@ -34,7 +34,7 @@ class Timeline {
             free_.pop_back();
             actions_[place] = std::move(action);
         }
-        events_.push_back({(std::max)(at, now_), ++planned_, place});
+        events_.push_back({std::max(at, now_), ++planned_, place});
         std::ranges::push_heap(events_, is_later);
     }
 

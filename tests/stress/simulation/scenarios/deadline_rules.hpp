@@ -44,7 +44,7 @@ inline const Duration operation_timeout = ClientOptions{}.operation_timeout.valu
     const Duration usual =
         scenario.servers == 1 ? 3 * of_one : 16 * (of_one + LockOptions{}.retry_interval.value());
     const Span since_recently{call.call.from - Scenario::calm_time, call.call.to};
-    const bool is_calm = stalled_during(scenario, since_recently, (Duration::max)()) == Duration::zero();
+    const bool is_calm = stalled_during(scenario, since_recently, Duration::max()) == Duration::zero();
     return usual + (is_calm ? Duration::zero() : 3 * operation_timeout);
 }
 

@@ -129,7 +129,7 @@ class Draw {
         if (has_equal_waits_) return usual_wait_;
         if (has_tries_ && dice_.one_in(3)) return Duration::zero();
         if (has_short_waits_ && dice_.toss()) return dice_.of_any_magnitude(1ms, 500ms);
-        return dice_.toss() ? dice_.of_any_magnitude(500ms, 10s) : (Duration::max)();
+        return dice_.toss() ? dice_.of_any_magnitude(500ms, 10s) : Duration::max();
     }
 
     /// Many callers near a server would make a scenario last as long as a hundred others.

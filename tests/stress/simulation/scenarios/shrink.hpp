@@ -83,8 +83,8 @@ class Shrink {
         reset(&Scenario::callers, index, &Callers::limit, std::int64_t{1});
         reset(&Scenario::callers, index, &Callers::cancel_after, std::optional<Duration>{});
         if (before.only_tries()) return;
-        reset(&Scenario::callers, index, &Callers::wait_timeout, (Duration::max)());
-        if (scenario().callers[index].patience() == (Duration::max)())
+        reset(&Scenario::callers, index, &Callers::wait_timeout, Duration::max());
+        if (scenario().callers[index].patience() == Duration::max())
             reset(&Scenario::callers, index, &Callers::pause, Duration::zero());
     }
 

@@ -55,7 +55,7 @@ TEST_F(Admission, knows_since_when_a_quorum_has_replied) {
     Machine machine{3, 1s};
     const TimePoint first = now;
     end(machine, Reply::nil(), 1ms, 0);
-    EXPECT_EQ(machine.replied_at(), (TimePoint::min)());
+    EXPECT_EQ(machine.replied_at(), TimePoint::min());
     now += 1s;
     end(machine, Reply::nil(), 1ms, 2);
     EXPECT_EQ(machine.replied_at(), first);

@@ -42,7 +42,7 @@ std::size_t releases_of(LeaseScript& s, const std::function<void(std::size_t)>& 
     s.lease.release(s.now, s.now + three_nodes.ttl, true);
     std::size_t count = 0;
     while (s.lease.phase() == LeasePhase::releasing) {
-        s.now = (std::max)(s.now, s.lease.wake_at());
+        s.now = std::max(s.now, s.lease.wake_at());
         const Request request = s.request();
         ++count;
         if (in_flight) in_flight(count);

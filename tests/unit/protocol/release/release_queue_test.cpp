@@ -361,7 +361,7 @@ TEST(ReleaseQueueTest, ends_the_last_round_by_a_given_time_but_always_leaves_it_
         rig.add(with_keys(2, 3));
         rig.queue.stop(rig.now, rig.now + left);
         ASSERT_FALSE(rig.batch().empty());
-        EXPECT_EQ(rig.queue.wake_at(), rig.now + (std::max)(left, ReleaseQueue::shortest_last_round));
+        EXPECT_EQ(rig.queue.wake_at(), rig.now + std::max(left, ReleaseQueue::shortest_last_round));
     }
 }
 

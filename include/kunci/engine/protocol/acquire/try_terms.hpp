@@ -12,7 +12,7 @@ namespace kunci::protocol {
 /// All that a `Lease` is told about one try. The next try inherits none of it. The defaults are those of a caller that
 /// knows of no other client, and exclusion depends on none of the members after `is_last`.
 struct TryTerms {
-    Deadline deadline = (TimePoint::max)();
+    Deadline deadline = TimePoint::max();
     /// The lock is given up if the deadline passes without a reply. Then no other try may follow: the connection may have
     /// sent the release (`Request::recall`), and a released token must never be used again.
     bool is_last = false;

@@ -68,7 +68,7 @@ class Admission {
             node.window.note_answer(now - command.at, awaiting);
             node.replied_at = now;
             node.is_silent = false;
-            node.newest_answered = (std::max)(node.newest_answered, command.at);
+            node.newest_answered = std::max(node.newest_answered, command.at);
         } else if (now >= command.deadline) {
             node.window.note_silence();
             node.is_silent |= node.replied_at <= command.at;
@@ -97,11 +97,11 @@ class Admission {
 
     /// The latest time since which a quorum has replied.
     [[nodiscard]] TimePoint replied_at() const {
-        TimePoint latest = (TimePoint::min)();
+        TimePoint latest = TimePoint::min();
         for (const Node& node : nodes_) {
             const auto since = algo::count_if(
                 nodes_, [&](const Node& other) { return other.replied_at >= node.replied_at; });
-            if (since >= quorum_of(nodes_.size())) latest = (std::max)(latest, node.replied_at);
+            if (since >= quorum_of(nodes_.size())) latest = std::max(latest, node.replied_at);
         }
         return latest;
     }
@@ -111,15 +111,15 @@ class Admission {
 
     struct Node {
         SendWindow window;
-        TimePoint replied_at = (TimePoint::min)();
-        TimePoint newest_answered = (TimePoint::min)();  // when that command was sent
-        TimePoint partly_silent_until = (TimePoint::min)();
+        TimePoint replied_at = TimePoint::min();
+        TimePoint newest_answered = TimePoint::min();  // when that command was sent
+        TimePoint partly_silent_until = TimePoint::min();
         bool is_silent = false;  // it has replied to nothing during the whole time of a command
     };
 
     [[nodiscard]] std::size_t room_of(const Node& node) const {
         if (is_hurried_ || node.replied_at < node.partly_silent_until) return SendWindow::in_a_hurry;
-        return (std::min)(node.window.size(), most);
+        return std::min(node.window.size(), most);
     }
 
     /// Whether a reply is slow because the server is far away. Few commands were in flight, so they are not the

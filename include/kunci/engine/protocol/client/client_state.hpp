@@ -35,7 +35,7 @@ using kunci::detail::longest_ttl;
 [[noreturn]] inline void refuse_short_ttl(Duration ttl, double drift_factor) {
     constexpr Duration step = std::chrono::milliseconds{1};
     const double estimate = static_cast<double>(granularity / step) / (1 - drift_factor);
-    auto least = static_cast<Duration::rep>((std::min)(estimate, static_cast<double>(longest_ttl / step)));
+    auto least = static_cast<Duration::rep>(std::min(estimate, static_cast<double>(longest_ttl / step)));
     if (validity(least * step, drift_factor) <= Duration::zero()) ++least;
     const bool is_whole = ttl % step == Duration::zero();
     throw std::invalid_argument(

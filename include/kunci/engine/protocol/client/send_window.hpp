@@ -27,20 +27,20 @@ class SendWindow {
     /// Records a reply. `in_flight`: how many commands were in flight, including this one. The window grows
     /// only if at least half of it is used.
     void note_answer(Duration took, std::size_t in_flight) {
-        quickest_ = (std::min)(quickest_, took);
+        quickest_ = std::min(quickest_, took);
         if (took - quickest_ > quickest_ + tolerance_) return note_silence();
         if (2 * in_flight >= size_) ++size_;
     }
 
     /// Makes the next reply the measure for later ones. For a server that has moved farther away.
-    void forget_quickest() { quickest_ = (Duration::max)(); }
+    void forget_quickest() { quickest_ = Duration::max(); }
 
     /// Records that a command got no reply.
     void note_silence() { size_ = std::max<std::size_t>(size_ / 2, 1); }
 
   private:
     Duration tolerance_;
-    Duration quickest_ = (Duration::max)();
+    Duration quickest_ = Duration::max();
     std::size_t size_ = 1;
 };
 

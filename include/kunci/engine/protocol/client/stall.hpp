@@ -10,7 +10,7 @@ namespace kunci::protocol {
 /// A time in which an event loop did not run its locks, although they were due. Value type.
 struct Stall {
     Duration length{0};
-    TimePoint ended_at = (TimePoint::min)();
+    TimePoint ended_at = TimePoint::min();
 
     /// Whether it has used up much of the time in which a lease with this `ttl` must be refreshed.
     [[nodiscard]] bool endangers(Duration ttl) const { return length > ttl / 6; }

@@ -65,11 +65,11 @@ class Timers {
     /// there. Returns whether the caller must wake the poller.
     [[nodiscard]] bool bring_forward(const Item& item) {
         if (index_of(item) == no_index) return false;
-        move(index_of(item), (TimePoint::min)());
-        return sleeps_until_ != (TimePoint::min)();
+        move(index_of(item), TimePoint::min());
+        return sleeps_until_ != TimePoint::min();
     }
     void bring_all_forward() {
-        for (Due& each : heap_) each.at = (TimePoint::min)();
+        for (Due& each : heap_) each.at = TimePoint::min();
     }
 
     /// Makes all items due soon, 25 000 a second. The rate is limited because a poll may trigger a refresh,
@@ -80,7 +80,7 @@ class Timers {
         // The limit grows with the index, so no parent in the heap becomes later than its children.
         for (std::size_t index = 0; index < heap_.size(); ++index) {
             heap_[index].at =
-                (std::min)(heap_[index].at, now + pause * static_cast<Duration::rep>(index / batch));
+                std::min(heap_[index].at, now + pause * static_cast<Duration::rep>(index / batch));
         }
         return now + pause * static_cast<Duration::rep>(heap_.size() / batch);
     }
@@ -102,16 +102,16 @@ class Timers {
     /// Whether `matches(item)` is true for any item. It looks at no more than `most`. Those tend to be the newest.
     template <typename Predicate>
     [[nodiscard]] bool has_any(Predicate matches, std::size_t most = SIZE_MAX) const {
-        return algo::any_of(std::span{heap_}.last((std::min)(most, heap_.size())),
+        return algo::any_of(std::span{heap_}.last(std::min(most, heap_.size())),
                             [&](const Due& each) { return matches(*each.item); });
     }
 
     /// Begins a poll of the earliest item and returns the item. Returns null if no item is due at `now`.
     [[nodiscard]] std::shared_ptr<Item> begin_poll(TimePoint now) {
-        sleeps_until_ = (TimePoint::min)();
+        sleeps_until_ = TimePoint::min();
         if (empty() || heap_.front().at > now) return nullptr;
         std::shared_ptr<Item> item = heap_.front().item;
-        move(0, (TimePoint::max)());
+        move(0, TimePoint::max());
         return item;
     }
 
@@ -120,15 +120,15 @@ class Timers {
     std::shared_ptr<Item> end_poll(const Item& item, std::optional<TimePoint> next) {
         if (!next) return remove(item);
         const std::size_t index = index_of(item);
-        if (index != no_index && heap_[index].at != (TimePoint::min)()) move(index, *next);
+        if (index != no_index && heap_[index].at != TimePoint::min()) move(index, *next);
         return nullptr;
     }
 
     /// Returns until when the poller may sleep. The alarm of a removed item stays set. So short-lived items
     /// cause one needless wake-up in all, not one each.
     [[nodiscard]] TimePoint begin_sleep(TimePoint now) {
-        const TimePoint due = empty() ? (TimePoint::max)() : heap_.front().at;
-        alarm_ = alarm_ > now ? (std::min)(alarm_, due) : due;
+        const TimePoint due = empty() ? TimePoint::max() : heap_.front().at;
+        alarm_ = alarm_ > now ? std::min(alarm_, due) : due;
         sleeps_until_ = alarm_;
         return alarm_;
     }
@@ -156,7 +156,7 @@ class Timers {
         }
         while (children * index + 1 < heap_.size()) {
             std::size_t first = children * index + 1;
-            const std::size_t end = (std::min)(first + children, heap_.size());
+            const std::size_t end = std::min(first + children, heap_.size());
             for (std::size_t child = first + 1; child < end; ++child) {
                 if (heap_[child].at < heap_[first].at) first = child;
             }
@@ -175,9 +175,9 @@ class Timers {
     /// Of each element. Few levels are fast, because each level costs a cache miss in a large heap.
     static constexpr std::size_t children = 4;
 
-    std::vector<Due> heap_;                        // a heap, earliest first
-    TimePoint sleeps_until_ = (TimePoint::min)();  // min: the poller is awake and will see what is due
-    TimePoint alarm_ = (TimePoint::min)();         // when the poller wakes, or woke, if left alone
+    std::vector<Due> heap_;                      // a heap, earliest first
+    TimePoint sleeps_until_ = TimePoint::min();  // min: the poller is awake and will see what is due
+    TimePoint alarm_ = TimePoint::min();         // when the poller wakes, or woke, if left alone
 };
 
 }  // namespace kunci::protocol

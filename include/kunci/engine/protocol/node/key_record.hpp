@@ -39,8 +39,8 @@ class KeyRecord {
     /// The node certainly holds our token until then.
     [[nodiscard]] TimePoint certain_until() const { return certain_until_; }
     /// Never lowers `certain_until()`: a bound from an earlier request stays true.
-    void make_certain_until(TimePoint until) { certain_until_ = (std::max)(certain_until_, until); }
-    void give_up_certainty() { certain_until_ = (TimePoint::min)(); }
+    void make_certain_until(TimePoint until) { certain_until_ = std::max(certain_until_, until); }
+    void give_up_certainty() { certain_until_ = TimePoint::min(); }
 
     /// Records that a command is being sent.
     void note_sent() {
@@ -151,7 +151,7 @@ class KeyRecord {
 
     static constexpr int uncounted = 1000;  // too many to be settled one by one
 
-    TimePoint certain_until_ = (TimePoint::min)();
+    TimePoint certain_until_ = TimePoint::min();
     int acquires_pending_ = 0;
     KeyState state_ = KeyState::untouched;
     bool is_assumed_ = false;  // the record began as `ours` without a reply that says so

@@ -42,15 +42,15 @@ class ReleaseBackoff {
     [[nodiscard]] Duration next(bool answered, TimePoint now, Duration operation_timeout) {
         if (answered != std::exchange(is_following_up_, answered)) {
             pause_ = shortest;
-            ends_at_ = answered ? saturating_add(now, latest_arrival) : (TimePoint::max)();
+            ends_at_ = answered ? saturating_add(now, latest_arrival) : TimePoint::max();
         }
         const Duration most = std::clamp(operation_timeout, shortest, longest);
-        return std::exchange(pause_, (std::min)(pause_ * 2, most));
+        return std::exchange(pause_, std::min(pause_ * 2, most));
     }
 
   private:
     Duration pause_ = shortest;
-    TimePoint ends_at_ = (TimePoint::max)();
+    TimePoint ends_at_ = TimePoint::max();
     bool is_following_up_ = false;
 };
 
@@ -100,7 +100,7 @@ struct LeaseNode {
     std::uint64_t server = 0;            ///< `Outcome::origin()` of its last vote; 0 if unknown.
     std::optional<TimePoint> missed_at;  ///< The key was found missing, and the cause is not known yet.
     /// At the latest. `min()`: the acquire has made the key, or a quorum has confirmed the lock since it came.
-    TimePoint has_key_since = (TimePoint::min)();
+    TimePoint has_key_since = TimePoint::min();
 
     /// Forgets the last round. A refusal of the queue stays, or each round would ask for it again.
     void reset() {
@@ -141,7 +141,7 @@ struct LeaseNode {
 
     /// Makes an extra request due at `at`, and keeps the time of the regular one.
     void ask_extra(TimePoint at) {
-        if (!regular_due) regular_due = due.value_or((TimePoint::max)());
+        if (!regular_due) regular_due = due.value_or(TimePoint::max());
         due = at;
     }
 

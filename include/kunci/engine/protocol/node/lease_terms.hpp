@@ -96,26 +96,26 @@ struct LeaseTerms {
     /// come must not use up much of the lease.
     [[nodiscard]] Duration try_timeout() const {
         if (nodes == 1) return operation_timeout;
-        return (std::min)(operation_timeout, std::max<Duration>(ttl / 4, std::chrono::milliseconds{50}));
+        return std::min(operation_timeout, std::max<Duration>(ttl / 4, std::chrono::milliseconds{50}));
     }
     [[nodiscard]] std::size_t quorum() const { return quorum_of(nodes); }
     [[nodiscard]] Duration validity() const { return protocol::validity(ttl, drift_factor); }
     /// A refresh is due this long after the last successful one was sent. That is a third of the TTL, or less
     /// if the drift allowance leaves little validity.
-    [[nodiscard]] Duration refresh_interval() const { return (std::min)(ttl / 3, validity() / 2); }
+    [[nodiscard]] Duration refresh_interval() const { return std::min(ttl / 3, validity() / 2); }
     /// Short enough that three more refreshes fit into the lease after one that hangs.
     [[nodiscard]] Duration refresh_timeout() const {
-        return (std::min)(background_timeout(operation_timeout), ttl / 6);
+        return std::min(background_timeout(operation_timeout), ttl / 6);
     }
     /// Until when a lock that is granted `now` stays taken. `TimePoint::min()` if a release frees it at once.
     [[nodiscard]] TimePoint taken_until(TimePoint now) const {
-        return hold_at_least > Duration::zero() ? saturating_add(now, hold_at_least) : (TimePoint::min)();
+        return hold_at_least > Duration::zero() ? saturating_add(now, hold_at_least) : TimePoint::min();
     }
     /// The longest that a destructor waits for the release. After that, the release continues in the
     /// background.
     [[nodiscard]] Duration destructor_timeout() const {
-        return (std::min)(background_timeout(operation_timeout),
-                          std::max<Duration>(ttl / 6, std::chrono::seconds{1}));
+        return std::min(background_timeout(operation_timeout),
+                        std::max<Duration>(ttl / 6, std::chrono::seconds{1}));
     }
     [[nodiscard]] Duration refresh_retry_interval() const {
         return std::max<Duration>(ttl / 20, std::chrono::milliseconds{1});
@@ -144,23 +144,23 @@ struct RetryPolicy {
 
     [[nodiscard]] bool once() const { return wait_timeout == Duration::zero(); }
     [[nodiscard]] bool waits_for_holder() const { return !once() && !ends_at_refusal; }
-    [[nodiscard]] bool is_unlimited() const { return !once() && ends_at() == (TimePoint::max)(); }
+    [[nodiscard]] bool is_unlimited() const { return !once() && ends_at() == TimePoint::max(); }
 
     /// When the wait ends. `TimePoint::max()` if `once()`: then only the timeout of each try applies.
     [[nodiscard]] TimePoint ends_at() const {
-        return once() ? (TimePoint::max)() : saturating_add(started, wait_timeout);
+        return once() ? TimePoint::max() : saturating_add(started, wait_timeout);
     }
 
     /// When the wait ends for a first try that has `begun` then.
     [[nodiscard]] TimePoint end_of_first_try(TimePoint begun) const {
-        return (std::max)(ends_at(), saturating_add(begun, shortest_first_try));
+        return std::max(ends_at(), saturating_add(begun, shortest_first_try));
     }
 
     /// The limit of a try that starts `now`. `timeout`: see `LeaseTerms::try_timeout`. `by_wait`: when the wait
     /// ends for this try.
     [[nodiscard]] TryLimit limit_of_try(TimePoint now, Duration timeout, Deadline by_wait) const {
         const Deadline by_timeout = saturating_add(now, timeout);
-        return {(std::min)(by_timeout, by_wait), once() || by_wait <= by_timeout, by_wait < by_timeout};
+        return {std::min(by_timeout, by_wait), once() || by_wait <= by_timeout, by_wait < by_timeout};
     }
 };
 

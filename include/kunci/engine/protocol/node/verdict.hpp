@@ -108,9 +108,9 @@ inline constexpr std::int64_t holder_of_other_type = 1;
 
 /// Converts the reply of PTTL. Empty if the key has no expiry, or is gone.
 [[nodiscard]] inline std::optional<Duration> holder_ttl_of(std::int64_t ms) {
-    constexpr std::int64_t most = (Duration::max)() / std::chrono::milliseconds{1};
+    constexpr std::int64_t most = Duration::max() / std::chrono::milliseconds{1};
     if (ms < 0) return std::nullopt;
-    return std::chrono::milliseconds{(std::min)(ms, most)};
+    return std::chrono::milliseconds{std::min(ms, most)};
 }
 
 /// What the lock scripts return in place of a TTL, if the key did not hold the token.

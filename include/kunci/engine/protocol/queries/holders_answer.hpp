@@ -55,7 +55,7 @@ struct HoldersAnswer {
         const std::chrono::milliseconds left{fields[2].integer()};
         digests.push_back(fields[0].text());
         holders.list.push_back(
-            {fields[1].text(), left.count() < 0 ? (std::chrono::milliseconds::max)() : left});
+            {fields[1].text(), left.count() < 0 ? std::chrono::milliseconds::max() : left});
         return true;
     }
 };
@@ -85,12 +85,12 @@ class HoldersTally {
         const std::size_t taken = count(&LockHolders::locked);
         LockHolders sum{.locked = answers_.size() - taken < quorum_};
         // The queue is on one node.
-        for (const LockHolders& each : answers_) sum.waiters = (std::max)(sum.waiters, each.waiters);
+        for (const LockHolders& each : answers_) sum.waiters = std::max(sum.waiters, each.waiters);
         if (!sum.locked) return sum;
         sum.shared = 2 * count(&LockHolders::shared) > taken;
         for (const LockHolders& each : answers_) {
             if (each.shared == sum.shared && each.limit)
-                sum.limit = (std::min)(*each.limit, sum.limit.value_or(*each.limit));
+                sum.limit = std::min(*each.limit, sum.limit.value_or(*each.limit));
         }
         sum.list = with_a_quorum();
         // Lists that are cut off may name different holders.

@@ -63,7 +63,7 @@ class HoldersQuery {
         const auto answers = algo::count_if(nodes_, [](const Node& each) { return each.has_answered(); });
         is_over_ = is_over_ || open == 0 || answers + open < quorum_of(nodes_.size());
         if (tally_.has_quorum() && !tally_.depends_on(open))
-            ends_at_ = (std::min)(ends_at_, saturating_add(now, time_for_stragglers));
+            ends_at_ = std::min(ends_at_, saturating_add(now, time_for_stragglers));
     }
 
     [[nodiscard]] bool awaits_outcomes() const { return !is_over_; }
@@ -160,7 +160,7 @@ class HoldersQuery {
     std::vector<Node> nodes_;
     HoldersTally tally_;
     std::uint64_t requests_ = 0;
-    TimePoint ends_at_ = (TimePoint::max)();
+    TimePoint ends_at_ = TimePoint::max();
     bool is_over_ = false;
 };
 

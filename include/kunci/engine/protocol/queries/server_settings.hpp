@@ -59,14 +59,14 @@ class ServerSettings {
 
     /// Of a client with so many `servers`, none must be asked unless a node changes at or after the returned time.
     [[nodiscard]] TimePoint all_known_at(std::size_t servers) const {
-        TimePoint earliest = (TimePoint::max)();
+        TimePoint earliest = TimePoint::max();
         std::size_t known = 0;
         for (const Server& each : servers_) {
             if (!each.known_at) continue;
-            earliest = (std::min)(earliest, *each.known_at);
+            earliest = std::min(earliest, *each.known_at);
             ++known;
         }
-        return known >= servers ? earliest : (TimePoint::min)();
+        return known >= servers ? earliest : TimePoint::min();
     }
 
     /// A question that was sent and got no reply is never repeated, in case it has broken the connection.
@@ -75,7 +75,7 @@ class ServerSettings {
         asked.address = std::move(address);
         asked.is_being_asked = false;
         if (!outcome.has_reply()) {
-            if (outcome.fault().delivery != Fault::Delivery::not_sent) asked.known_at = (TimePoint::max)();
+            if (outcome.fault().delivery != Fault::Delivery::not_sent) asked.known_at = TimePoint::max();
             return;
         }
         const Reply& reply = outcome.reply();

@@ -44,7 +44,7 @@ inline constexpr Duration fencing_tolerance_of_quorum = std::chrono::millisecond
     };
     if (algo::count_if(nodes, has_it) >= quorum) return true;
     for (const LeaseNode& node : nodes) {
-        if (node.voted_yes()) number = (std::max)(number, node.exchange.verdict().number);
+        if (node.voted_yes()) number = std::max(number, node.exchange.verdict().number);
     }
     claim.choose(number);
     if (algo::count_if(nodes, has_it) >= quorum) return true;

@@ -85,7 +85,7 @@ class NodeHealth {
     Verdict cause_;
     std::size_t failures_ = 0;  // in a row
     TimePoint failing_since_;
-    TimePoint quiet_until_ = (TimePoint::min)();
+    TimePoint quiet_until_ = TimePoint::min();
     bool refuses_ = false;
     bool is_missed_ = false;
     bool reported_missed_ = false;

@@ -44,7 +44,7 @@ class QueueNode {
     const std::vector<NodeIndex> nodes_;
     // Relaxed: an old value costs a wait for a node that hangs, or lets one reader pass the queue.
     std::atomic<kunci::detail::NodeSet> failing_{};
-    std::atomic<TimePoint> until_{(TimePoint::min)()};
+    std::atomic<TimePoint> until_{TimePoint::min()};
 };
 
 }  // namespace kunci::protocol

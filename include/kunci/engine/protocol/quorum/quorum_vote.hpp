@@ -149,7 +149,7 @@ class QuorumVote final : public Vote {
 
     void note_request(LeasePhase phase, TimePoint now) override {
         if (phase == LeasePhase::held)
-            batch_until_ = (std::max)(batch_until_, saturating_add(now, batch_window_));
+            batch_until_ = std::max(batch_until_, saturating_add(now, batch_window_));
         stragglers_.note_request(now);
     }
 
@@ -225,7 +225,7 @@ class QuorumVote final : public Vote {
 
     [[nodiscard]] TimePoint wake_at() const override { return stragglers_.wake_at(); }
     [[nodiscard]] TimePoint refreshes_due_until(TimePoint now) const override {
-        return (std::max)(now, batch_until_);
+        return std::max(now, batch_until_);
     }
     [[nodiscard]] bool has_first_token() const override { return earlier_rounds_.is_empty(); }
 
@@ -236,9 +236,9 @@ class QuorumVote final : public Vote {
         const TimePoint earliest = saturating_add(key_on_nodes.certain_until, -validity_ / 16);
         for (std::size_t i = 0; i < nodes.size(); ++i) {
             const TimePoint until = nodes[i].key.certain_until();
-            if (until == (TimePoint::min)() || until < earliest) continue;
+            if (until == TimePoint::min() || until < earliest) continue;
             key_on_nodes.certain.add(i);
-            key_on_nodes.certain_until = (std::min)(key_on_nodes.certain_until, until);
+            key_on_nodes.certain_until = std::min(key_on_nodes.certain_until, until);
         }
     }
 
@@ -246,14 +246,14 @@ class QuorumVote final : public Vote {
 
   private:
     [[nodiscard]] static bool has_later_key(const LeaseNode& node) {
-        return node.has_key_since != (TimePoint::min)();
+        return node.has_key_since != TimePoint::min();
     }
 
     /// Has the other nodes confirm the lock, until the key of `node` is known to hide no break in the tenure.
     void confirm_later_key(LeaseNode& node, LeaseNodes& nodes, RefreshPlan& refreshes,
                            const LeaseTerms& terms, TimePoint now) const {
         if (is_unbroken_until(node.has_key_since, nodes)) {
-            node.has_key_since = (TimePoint::min)();
+            node.has_key_since = TimePoint::min();
             return;
         }
         for (LeaseNode& other : nodes) {
@@ -339,7 +339,7 @@ class QuorumVote final : public Vote {
     std::size_t quorum_;
     Duration validity_;
     Duration batch_window_;
-    TimePoint batch_until_ = (TimePoint::min)();
+    TimePoint batch_until_ = TimePoint::min();
     EarlierRounds earlier_rounds_;
     Stragglers stragglers_;
     std::shared_ptr<const Verdict> common_verdict_;

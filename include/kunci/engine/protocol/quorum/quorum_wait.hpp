@@ -35,9 +35,9 @@ class QuorumWait {
     /// The longest that a poll may take. It leaves half of `time_left` to a try, which finds out whether the node of the
     /// queue hangs. But a caller that `has_result` does not give up a poll for that while it may merely be a little late.
     [[nodiscard]] Duration poll_timeout(Duration time_for_poll, Duration time_left, bool has_result) const {
-        if (!has_other_nodes()) return (Duration::max)();
-        const Duration shortest = has_result ? (std::max)(wait::moment, 2 * time_for_poll) : Duration::zero();
-        return std::clamp(time_left / 2, shortest, (std::max)(longest_poll, 2 * time_for_poll));
+        if (!has_other_nodes()) return Duration::max();
+        const Duration shortest = has_result ? std::max(wait::moment, 2 * time_for_poll) : Duration::zero();
+        return std::clamp(time_left / 2, shortest, std::max(longest_poll, 2 * time_for_poll));
     }
 
     /// Call with each reply that leaves the waiter in the queue. Returns whether a try of all nodes must confirm it.
@@ -81,7 +81,7 @@ class QuorumWait {
             pause_in_turn_ = first_pause_in_turn;
         }
         if (now >= *keeps_turn_until_) return std::nullopt;
-        const Duration pause = (std::min)({pause_in_turn_, retry_interval, *keeps_turn_until_ - now});
+        const Duration pause = std::min({pause_in_turn_, retry_interval, *keeps_turn_until_ - now});
         pause_in_turn_ = 2 * pause;
         return pause;
     }
@@ -89,8 +89,8 @@ class QuorumWait {
     /// Call when a turn is not kept. Returns the longest pause before the next poll. No message reaches a waiter outside
     /// the queue, and the holder may release soon.
     [[nodiscard]] Duration pause_after_turn(Duration retry_interval) {
-        const Duration pause = (std::min)(pause_after_turn_, retry_interval);
-        pause_after_turn_ = (std::min)(2 * pause, longest_pause);
+        const Duration pause = std::min(pause_after_turn_, retry_interval);
+        pause_after_turn_ = std::min(2 * pause, longest_pause);
         return pause;
     }
 

@@ -134,8 +134,7 @@ class ServerIdentities {
         if (!twins) return;
         Node& first = nodes_[twins->first];
         Node& second = nodes_[twins->second];
-        if (now - (std::min)(first.learnt_at, second.learnt_at) > fresh_for)
-            first.known = second.known = false;
+        if (now - std::min(first.learnt_at, second.learnt_at) > fresh_for) first.known = second.known = false;
     }
 
     [[nodiscard]] std::optional<Twins> find_twins() const {

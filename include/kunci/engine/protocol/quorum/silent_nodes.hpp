@@ -24,7 +24,7 @@ class SilentNodes {
 
     void note_request(NodeIndex node, TimePoint now) {
         if (behind_.has(node) && now >= end_of_pause(node)) silent_.add(node);
-        nodes_[node].unanswered_since = (std::min)(nodes_[node].unanswered_since, now);
+        nodes_[node].unanswered_since = std::min(nodes_[node].unanswered_since, now);
         nodes_[node].asked_at = now;
         std::size_t& room = nodes_[node].room;
         if (room != 0) --room;
@@ -35,8 +35,8 @@ class SilentNodes {
     void return_room(NodeIndex node) { ++nodes_[node].room; }
     void note_answer(NodeIndex node, TimePoint now) {
         nodes_[node].answered_at = now;
-        nodes_[node].unanswered_since = (TimePoint::max)();
-        nodes_[node].room = (std::max)(nodes_[node].room, most_without_answer);
+        nodes_[node].unanswered_since = TimePoint::max();
+        nodes_[node].room = std::max(nodes_[node].room, most_without_answer);
         behind_.remove(node);
         silent_.remove(node);
     }
@@ -62,16 +62,16 @@ class SilentNodes {
 
     /// Returns the earliest time at which a node that is paused at `now` may get a request.
     [[nodiscard]] TimePoint next_request_at(TimePoint now) const {
-        TimePoint next = (TimePoint::max)();
-        for_each_paused(now, [&](NodeIndex node) { next = (std::min)(next, end_of_pause(node)); });
+        TimePoint next = TimePoint::max();
+        for_each_paused(now, [&](NodeIndex node) { next = std::min(next, end_of_pause(node)); });
         return next;
     }
 
   private:
     struct Node {
-        TimePoint asked_at = (TimePoint::min)();
-        TimePoint answered_at = (TimePoint::min)();
-        TimePoint unanswered_since = (TimePoint::max)();
+        TimePoint asked_at = TimePoint::min();
+        TimePoint answered_at = TimePoint::min();
+        TimePoint unanswered_since = TimePoint::max();
         std::size_t room = most_without_answer;  // how many more requests may go without a reply
     };
 

@@ -21,7 +21,7 @@ class SplitVotes {
         if (in_a_row_ == 0 || in_a_row_ > most_in_a_row) return std::nullopt;
         // The first time, the cause may be a holder. The replies to the retry will show that.
         if (in_a_row_ == 1) return Duration::zero();
-        return jitter.up_to((std::min)(longest, time_for_try * (1 << in_a_row_)));
+        return jitter.up_to(std::min(longest, time_for_try * (1 << in_a_row_)));
     }
 
   private:

@@ -35,7 +35,7 @@ class Stragglers {
     /// Call when a try ends. Each consecutive try with missing votes doubles the next wait for votes: the
     /// stragglers may be too far away for the current wait.
     void note_end(bool votes_were_missing) {
-        doublings_ = votes_were_missing ? (std::min)(doublings_ + 1, most_doublings) : 0;
+        doublings_ = votes_were_missing ? std::min(doublings_ + 1, most_doublings) : 0;
     }
 
     /// Cancels the time limit, because the result is undecided again.
@@ -51,11 +51,11 @@ class Stragglers {
     [[nodiscard]] bool are_late(Worth worth, TimePoint now) {
         if (worth == Worth::nothing) return true;
         const TimePoint until = saturating_add(now, base_wait + extra_wait(worth, now));
-        wait_until_ = (std::min)(wait_until_.value_or(until), until);
+        wait_until_ = std::min(wait_until_.value_or(until), until);
         return now >= *wait_until_;
     }
 
-    [[nodiscard]] TimePoint wake_at() const { return wait_until_.value_or((TimePoint::max)()); }
+    [[nodiscard]] TimePoint wake_at() const { return wait_until_.value_or(TimePoint::max()); }
 
   private:
     static constexpr Duration base_wait = std::chrono::microseconds{100};
@@ -74,15 +74,15 @@ class Stragglers {
             case Worth::nothing:
                 break;
             case Worth::identities:
-                return (std::min)(wait_for_identities, ttl_ / 10);  // the TTL is already running
+                return std::min(wait_for_identities, ttl_ / 10);  // the TTL is already running
             case Worth::cleaning_up:
                 return begun_ ? (now - *begun_) / 4 : Duration::zero();
             case Worth::refusals:
-                return (std::min)(wait_for_refusals, ttl_ / 10);
+                return std::min(wait_for_refusals, ttl_ / 10);
             case Worth::votes:
                 return least_wait_for_votes * (1 << doublings_);
             case Worth::veto:
-                return (std::min)(wait_for_veto, ttl_ / 10);
+                return std::min(wait_for_veto, ttl_ / 10);
             case Worth::reasons:
                 return wait_for_reasons;
         }

@@ -190,7 +190,7 @@ namespace detail {
         const bool ends_sooner =
             holder != nullptr && votes == most && each.holder_ttl && each.holder_ttl < holder->holder_ttl;
         if (votes > most || ends_sooner) holder = &each;
-        most = (std::max)(most, votes);
+        most = std::max(most, votes);
     }
     return holder != nullptr ? holder->holder_ttl : std::nullopt;
 }

@@ -15,7 +15,7 @@ inline constexpr Duration shortest_heartbeat_interval = std::chrono::seconds{1};
 
 /// The longest that a guard with this `ttl` lets its server go unchecked.
 [[nodiscard]] constexpr Duration heartbeat_interval(Duration ttl) {
-    return (std::max)(ttl / 30, shortest_heartbeat_interval);
+    return std::max(ttl / 30, shortest_heartbeat_interval);
 }
 
 /// Decides which guards of a client get a heartbeat, and when. It uses no clock, thread or socket. Not thread-safe.
@@ -74,9 +74,9 @@ class HeartbeatPlan {
         Review& review = server.review;
         if (review.oldest.guard == nullptr || is_better_test(key, review.oldest)) review.oldest = key;
         const Duration interval = heartbeat_interval(key.ttl);
-        const TimePoint due_at = saturating_add((std::max)(server.checked_at, key.confirmed_at), interval);
-        review.due_at = (std::min)(review.due_at, due_at);
-        review.interval = (std::min)(review.interval, interval);
+        const TimePoint due_at = saturating_add(std::max(server.checked_at, key.confirmed_at), interval);
+        review.due_at = std::min(review.due_at, due_at);
+        review.interval = std::min(review.interval, interval);
         ++considered_;
         const bool is_old = key.confirmed_at <= server.checked_at;
         if (is_old && !std::exchange(review.has_old_key, true) && undecided_servers_ != 0)
@@ -93,7 +93,7 @@ class HeartbeatPlan {
     /// key is missing.
     template <typename Choose, typename Sweep>
     [[nodiscard]] TimePoint end_review(TimePoint now, Choose choose, Sweep sweep) {
-        TimePoint next_review_at = (TimePoint::max)();
+        TimePoint next_review_at = TimePoint::max();
         for (std::size_t index = 0; index < servers_.size(); ++index) {
             Server& server = servers_[index];
             if (has_seen_enough()) allow_for_unseen_keys(server);
@@ -103,15 +103,15 @@ class HeartbeatPlan {
                 server.checked_at = now;
                 next = saturating_add(now, server.review.interval);
             }
-            next = (std::max)(next, now + shortest_review_pause);
+            next = std::max(next, now + shortest_review_pause);
             const TimePoint may_sweep_at = saturating_add(server.swept_at, shortest_heartbeat_interval);
             if (server.wants_sweep && now >= may_sweep_at) {
                 server.sweep_ends_at = sweep(index);
                 server.swept_at = server.checked_at = now;
                 server.wants_sweep = false;
             }
-            if (server.wants_sweep) next = (std::min)(next, may_sweep_at);
-            next_review_at = (std::min)(next_review_at, next);
+            if (server.wants_sweep) next = std::min(next, may_sweep_at);
+            next_review_at = std::min(next_review_at, next);
         }
         return next_review_at;
     }
@@ -126,14 +126,14 @@ class HeartbeatPlan {
     struct Review {
         Key oldest;
         bool has_old_key = false;
-        TimePoint due_at = (TimePoint::max)();
-        Duration interval = (Duration::max)();
+        TimePoint due_at = TimePoint::max();
+        Duration interval = Duration::max();
     };
 
     struct Server {
-        TimePoint checked_at = (TimePoint::min)();  // of the last heartbeat or sweep
-        TimePoint swept_at = (TimePoint::min)();
-        TimePoint sweep_ends_at = (TimePoint::min)();
+        TimePoint checked_at = TimePoint::min();  // of the last heartbeat or sweep
+        TimePoint swept_at = TimePoint::min();
+        TimePoint sweep_ends_at = TimePoint::min();
         bool wants_sweep = false;
         Review review;
     };
@@ -147,8 +147,8 @@ class HeartbeatPlan {
     void allow_for_unseen_keys(Server& server) const {
         Review& review = server.review;
         if (!review.has_old_key) return;  // a server that has gone
-        review.interval = (std::min)(review.interval, shortest_interval_);
-        review.due_at = (std::min)(review.due_at, saturating_add(server.checked_at, shortest_interval_));
+        review.interval = std::min(review.interval, shortest_interval_);
+        review.due_at = std::min(review.due_at, saturating_add(server.checked_at, shortest_interval_));
     }
 
     [[nodiscard]] Server& server_at(std::size_t index) {

@@ -32,7 +32,7 @@ class RefreshPlan {
 
     /// Call when the lease is granted.
     void begin(const LeaseTerms& terms, TimePoint now) {
-        until_ = terms.max_hold ? saturating_add(now, *terms.max_hold) : (TimePoint::max)();
+        until_ = terms.max_hold ? saturating_add(now, *terms.max_hold) : TimePoint::max();
     }
     /// Like `begin`, for a lease that is rebuilt. `until`: its earlier value of `until()`.
     void go_on(TimePoint until) { until_ = until; }
@@ -163,11 +163,11 @@ class RefreshPlan {
         const bool urgent = node.key.certain_until() > now || !node.in_trouble;
         const bool soon = urgent && !last.verdict().permanent;
         const Duration gap = soon ? terms.refresh_retry_interval() : terms.ttl / 6;
-        return if_allowed((std::max)(saturating_add(last.sent_at(), gap), saturating_add(now, gap / 2)));
+        return if_allowed(std::max(saturating_add(last.sent_at(), gap), saturating_add(now, gap / 2)));
     }
 
     kunci::detail::Jitter jitter_;
-    TimePoint until_ = (TimePoint::max)();
+    TimePoint until_ = TimePoint::max();
 };
 
 }  // namespace kunci::protocol

@@ -73,7 +73,7 @@ class RefreshQueue {
 
     /// While every node is busy, only an outcome lets the queue go on.
     [[nodiscard]] TimePoint wake_at(TimePoint now) {
-        return is_full() ? (TimePoint::max)() : schedule_.begin_sleep(now);
+        return is_full() ? TimePoint::max() : schedule_.begin_sleep(now);
     }
 
     /// Lets go of a lease that is no longer scheduled. Returns false if a reply for it is awaited: call again

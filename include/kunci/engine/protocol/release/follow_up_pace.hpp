@@ -20,9 +20,9 @@ class FollowUpPace {
     /// Records the outcome of the follow-up release that was sent at `sent_at`.
     void note_follow_up(TimePoint sent_at, TimePoint now) {
         // Follow-up releases that overlap must not count the same time twice.
-        const Duration took = now - (std::max)(sent_at, last_ended_);
-        const Duration pause = (std::min)(pause_per_follow_up * took, longest_pause_);
-        pauses_until_ = saturating_add((std::max)(pauses_until_, now), pause);
+        const Duration took = now - std::max(sent_at, last_ended_);
+        const Duration pause = std::min(pause_per_follow_up * took, longest_pause_);
+        pauses_until_ = saturating_add(std::max(pauses_until_, now), pause);
         last_ended_ = now;
     }
 
@@ -31,8 +31,8 @@ class FollowUpPace {
     static constexpr int pause_per_follow_up = 4;
 
     Duration longest_pause_;
-    TimePoint pauses_until_ = (TimePoint::min)();
-    TimePoint last_ended_ = (TimePoint::min)();
+    TimePoint pauses_until_ = TimePoint::min();
+    TimePoint last_ended_ = TimePoint::min();
 };
 
 }  // namespace kunci::protocol

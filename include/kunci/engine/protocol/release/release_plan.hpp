@@ -61,7 +61,7 @@ class ReleasePlan {
     static void retry_now(LeaseNode& node, TimePoint now) {
         if (node.pace.is_following_up()) return;
         node.pace.restart();
-        if (node.due) node.due = (std::min)(*node.due, now);
+        if (node.due) node.due = std::min(*node.due, now);
     }
 
     /// Stops sending to the node. Does nothing while a request is in flight: that one still gets its outcome.
@@ -82,9 +82,9 @@ class ReleasePlan {
             if (now < deadline_) node.reopen(now);
         } else if (persistent_ && wants_another(node)) {
             const Duration pause = node.pace.next(node.exchange.is_definite(), now, operation_timeout);
-            const TimePoint end = (std::min)(deadline_, node.pace.ends_at());
+            const TimePoint end = std::min(deadline_, node.pace.ends_at());
             if (node.exchange.sent_at() >= end) return;
-            node.reopen((std::min)(saturating_add(now, pause), (std::max)(now, end)));
+            node.reopen(std::min(saturating_add(now, pause), std::max(now, end)));
         }
     }
 
@@ -117,7 +117,7 @@ class ReleasePlan {
 
     TimePoint begun_;
     std::optional<TimePoint> valid_before_;
-    TimePoint taken_until_ = (TimePoint::min)();
+    TimePoint taken_until_ = TimePoint::min();
     TimePoint deadline_;
     bool persistent_ = false;
     bool is_last_ = false;

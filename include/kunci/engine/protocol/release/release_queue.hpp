@@ -75,17 +75,17 @@ class ReleaseQueue {
 
     /// Gives every lease one more try, from the next batch on. All tries end one operation timeout after
     /// `at`. They end by `latest` if that is sooner, but see `shortest_last_round`.
-    void stop(TimePoint at, Deadline latest = (Deadline::max)()) {
-        heard_at_ = (std::max)(heard_at_, at);
-        stop_by_ = (std::min)(saturating_add(at, operation_timeout_),
-                              (std::max)(latest, saturating_add(at, shortest_last_round)));
+    void stop(TimePoint at, Deadline latest = Deadline::max()) {
+        heard_at_ = std::max(heard_at_, at);
+        stop_by_ = std::min(saturating_add(at, operation_timeout_),
+                            std::max(latest, saturating_add(at, shortest_last_round)));
         KUNCI_ASSERT(check_invariants());
     }
 
     /// Drops all leases, and takes new ones as if it had never stopped.
     void start_anew() noexcept {
         clear();
-        stop_by_ = (TimePoint::max)();
+        stop_by_ = TimePoint::max();
         last_round_ = Round::not_yet;
         KUNCI_ASSERT(check_invariants());
     }
@@ -98,8 +98,7 @@ class ReleaseQueue {
     /// Makes all unanswered releases due. Their locks would otherwise stay taken on the new master for the rest
     /// of a pause.
     void note_failover(TimePoint now) {
-        for_each_due((TimePoint::max)(), leases_.size(), now,
-                     [&](Lease& lease) { lease.retry_release(now); });
+        for_each_due(TimePoint::max(), leases_.size(), now, [&](Lease& lease) { lease.retry_release(now); });
         KUNCI_ASSERT(check_invariants());
     }
 
@@ -208,7 +207,7 @@ class ReleaseQueue {
 
     [[nodiscard]] TimePoint wake_at() const {
         if (is_window_full()) return ends_at();  // wait for an outcome first
-        return (std::min)(ends_at(), leases_.due_at(follow_ups_from()));
+        return std::min(ends_at(), leases_.due_at(follow_ups_from()));
     }
 
     [[nodiscard]] bool awaits_outcomes(TimePoint now) const { return !leases_.empty() && now < ends_at(); }
@@ -222,7 +221,7 @@ class ReleaseQueue {
   private:
     static constexpr Duration max_pause_of_silent_node = std::chrono::milliseconds{100};
     /// The due time of a lease that goes before all others.
-    static constexpr TimePoint first = (TimePoint::min)();
+    static constexpr TimePoint first = TimePoint::min();
 
     /// A request in flight.
     struct Release {
@@ -237,19 +236,19 @@ class ReleaseQueue {
     [[nodiscard]] Duration short_time() const { return operation_timeout_ / 16; }
 
     [[nodiscard]] Duration pause_of_silent_node() const {
-        return (std::min)(short_time(), max_pause_of_silent_node);
+        return std::min(short_time(), max_pause_of_silent_node);
     }
 
     [[nodiscard]] bool is_one_server() const { return nodes_ == 1; }
-    [[nodiscard]] bool is_stopping() const { return stop_by_ != (TimePoint::max)(); }
+    [[nodiscard]] bool is_stopping() const { return stop_by_ != TimePoint::max(); }
     [[nodiscard]] TimePoint follow_ups_from() const {
-        return is_stopping() ? (TimePoint::min)() : follow_ups_.pauses_until();
+        return is_stopping() ? TimePoint::min() : follow_ups_.pauses_until();
     }
 
     void begin_last_round(TimePoint now) {
-        for_each_due((TimePoint::max)(), leases_.size(), now, [&](Lease& lease) {
+        for_each_due(TimePoint::max(), leases_.size(), now, [&](Lease& lease) {
             const TimePoint end = saturating_add(now, lease.terms().destructor_timeout());
-            lease.release_at_last(now, (std::min)(stop_by_, end));
+            lease.release_at_last(now, std::min(stop_by_, end));
         });
         last_round_ = Round::started;
     }
@@ -258,7 +257,7 @@ class ReleaseQueue {
     [[nodiscard]] TimePoint due_at(const Lease& lease, TimePoint now) const {
         const Duration skipped = skipped_pauses(lease.unreleased_nodes());
         const TimePoint after_pause = saturating_add(silent_.next_request_at(now), skipped);
-        return (std::min)(lease.wake_at(paused(now)), (std::max)(lease.wake_at(), after_pause));
+        return std::min(lease.wake_at(paused(now)), std::max(lease.wake_at(), after_pause));
     }
 
     /// See `most_per_pause`. The shortest backlog of `nodes` counts, so that no node delays another. A silent node is
@@ -266,11 +265,11 @@ class ReleaseQueue {
     [[nodiscard]] Duration skipped_pauses(kunci::detail::NodeSet nodes) const {
         std::size_t backlog = nodes.empty() ? 0 : leases_.size();
         for (NodeIndex node = 0; node < nodes_; ++node) {
-            if (nodes.has(node)) backlog = (std::min)(backlog, leases_.unreleased_on(node));
+            if (nodes.has(node)) backlog = std::min(backlog, leases_.unreleased_on(node));
         }
         const Duration pause = pause_of_silent_node();
         const auto skipped = static_cast<Duration::rep>(backlog / most_per_pause);
-        return (std::min)(pause * skipped, ReleaseBackoff::longest - pause);
+        return std::min(pause * skipped, ReleaseBackoff::longest - pause);
     }
 
     void schedule(Entry& entry, TimePoint now) noexcept {
@@ -350,7 +349,7 @@ class ReleaseQueue {
     /// When to stop, even if work is left.
     [[nodiscard]] TimePoint ends_at() const {
         if (!is_stopping() || leases_.any_blocks_others()) return stop_by_;
-        return (std::min)(stop_by_, saturating_add(heard_at_, shortest_last_round));
+        return std::min(stop_by_, saturating_add(heard_at_, shortest_last_round));
     }
 
     /// Many requests may be in flight, so this looks only at the newest. Each gets its turn.
@@ -380,11 +379,11 @@ class ReleaseQueue {
     SilentNodes silent_;
     SendWindow window_{short_time()};
     FollowUpPace follow_ups_{short_time()};
-    TimePoint stop_by_ = (TimePoint::max)();
-    TimePoint heard_at_ = (TimePoint::min)();  // the last reply, or the stop if that is later
+    TimePoint stop_by_ = TimePoint::max();
+    TimePoint heard_at_ = TimePoint::min();  // the last reply, or the stop if that is later
     // Invariant: begins only after `stop`.
     Round last_round_ = Round::not_yet;
-    TimePoint freed_at_ = (TimePoint::min)();
+    TimePoint freed_at_ = TimePoint::min();
     bool is_hurried_ = false;
 };
 

@@ -28,7 +28,7 @@ class ReleaseSchedule {
   public:
     struct Position {
         std::uint64_t number;  ///< Unique. Of two leases that are due together, the lower number goes first.
-        TimePoint due = (TimePoint::min)();
+        TimePoint due = TimePoint::min();
         // What the lease said when it was last scheduled:
         bool only_follow_ups = false;
         bool blocks_others = false;
@@ -78,7 +78,7 @@ class ReleaseSchedule {
         if (first != leases_.end() && !first->first.only_follow_ups && first->first.due <= now)
             return &*first;
         const auto follow_up = leases_.lower_bound(before_follow_ups());
-        return follow_up != leases_.end() && (std::max)(follow_up->first.due, follow_ups_from) <= now
+        return follow_up != leases_.end() && std::max(follow_up->first.due, follow_ups_from) <= now
                    ? &*follow_up
                    : nullptr;
     }
@@ -87,9 +87,9 @@ class ReleaseSchedule {
     [[nodiscard]] TimePoint due_at(TimePoint follow_ups_from) const {
         const auto follow_up = leases_.lower_bound(before_follow_ups());
         const TimePoint of_release =
-            follow_up != leases_.begin() ? leases_.begin()->first.due : (TimePoint::max)();
+            follow_up != leases_.begin() ? leases_.begin()->first.due : TimePoint::max();
         if (follow_up == leases_.end()) return of_release;
-        return (std::min)(of_release, (std::max)(follow_up->first.due, follow_ups_from));
+        return std::min(of_release, std::max(follow_up->first.due, follow_ups_from));
     }
 
   private:

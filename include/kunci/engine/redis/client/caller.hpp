@@ -89,7 +89,7 @@ class Caller final : public PendingCall {
     /// mutex again unless the call is settled on wake-up. Notices a `pthread_cancel` within a second.
     /// If `yielder` is not null, the thread yields before it sleeps. Pass one when the pipeline is contended.
     void sleep(ClientLock& lock, Deadline until, AdaptiveYield* yielder = nullptr) {
-        until = (std::min)({until, limit().deadline(), reply_deadline()});
+        until = std::min({until, limit().deadline(), reply_deadline()});
         state_.store(about_to_sleep);
         lock.unlock();
         {
@@ -123,7 +123,7 @@ class Caller final : public PendingCall {
         std::uint32_t expected = about_to_sleep;
         state_.compare_exchange_strong(expected, asleep);
         for (update_now(); now_ < until && state_.load() == asleep; update_now()) {
-            os::sleep_on(state_, asleep, (std::min)(saturating_until(now_, until), longest));
+            os::sleep_on(state_, asleep, std::min(saturating_until(now_, until), longest));
             ::pthread_testcancel();
         }
     }

@@ -259,7 +259,7 @@ class Dispatcher {
                 if (replicas_ != 0 && each.command().grant_test() != nullptr) pipeline.note_grant(each);
                 each.is_asking ? add_asking(pipeline, each) : pipeline.add(each);
                 // The thread must wake earlier than it had planned.
-                if (each.reply_deadline() != (Deadline::max)()) each.notify(lock);
+                if (each.reply_deadline() != Deadline::max()) each.notify(lock);
             } catch (const std::bad_alloc&) {
                 each.settle_without_memory(lock);
             }

@@ -181,7 +181,7 @@ class NodeClient final : public FailoverListener {
         if ((!sent || pipeline->has_unsent()) && pipeline->can_send()) return write(*pipeline, caller, lock);
         if (!pipeline->reading && (sent || pipeline->is_broken())) return read(*pipeline, caller, lock);
         if (pipeline->wants_writer() && pipeline->is_blocked()) return await_room(*pipeline, caller, lock);
-        caller.sleep(lock, (Deadline::max)(), pipeline->is_contended() ? &yielder_ : nullptr);
+        caller.sleep(lock, Deadline::max(), pipeline->is_contended() ? &yielder_ : nullptr);
     }
 
     void leave(Caller& caller, ClientLock& lock) noexcept {
@@ -197,7 +197,7 @@ class NodeClient final : public FailoverListener {
         if (!may_connect(caller, lock)) return;
         if (dispatcher_.sessions.connect_time().outlasts(caller.limit(), caller.now())) {
             const bool has_thread = !connect_for_others(caller.limit().deadline());
-            if (has_thread) return caller.sleep(lock, (Deadline::max)());
+            if (has_thread) return caller.sleep(lock, Deadline::max());
         }
         connect(caller, caller.limit(), lock);
     }
@@ -292,7 +292,7 @@ class NodeClient final : public FailoverListener {
     /// How long a thread waits on the socket before it checks for other work.
     [[nodiscard]] static Limit wait_limit(const Caller& caller) {
         return caller.limit().or_at(
-            (std::min)(caller.reply_deadline(), caller.now() + Limit::longest_without_wakeup));
+            std::min(caller.reply_deadline(), caller.now() + Limit::longest_without_wakeup));
     }
 
     Dispatcher dispatcher_;

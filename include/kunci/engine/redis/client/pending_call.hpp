@@ -116,7 +116,7 @@ class PendingCall {
         clear_reply_deadline();
     }
     /// Called when the link is known to be alive.
-    void clear_reply_deadline() noexcept { reply_deadline_ = (Deadline::max)(); }
+    void clear_reply_deadline() noexcept { reply_deadline_ = Deadline::max(); }
 
     /// Whether the call was queued when the last attempt to connect started. A later call gets another
     /// attempt, because the server may be back by then.
@@ -173,7 +173,7 @@ class PendingCall {
     const Recall* recall_;
     Limit limit_;
     const void* owner_;
-    Deadline reply_deadline_ = (Deadline::max)();
+    Deadline reply_deadline_ = Deadline::max();
     Pipeline* pipeline_ = nullptr;
     std::uint64_t number_ = 0;
     std::optional<Outcome> outcome_;

@@ -103,7 +103,7 @@ class Pipeline {
         ++awaited_;
         ++last_batch_;
         call.enter(*this, first_number_ + pending_.size() - 1,
-                   maybe_dead_ ? wait_on_idle_link(used_at_, call.limit().deadline()) : (Deadline::max)());
+                   maybe_dead_ ? wait_on_idle_link(used_at_, call.limit().deadline()) : Deadline::max());
         KUNCI_ASSERT(check_invariants());
     }
 
@@ -224,7 +224,7 @@ class Pipeline {
     [[nodiscard]] bool needs_poll(TimePoint now) const noexcept {
         constexpr Duration trusted_for = std::chrono::milliseconds{100};
         if (reading || awaited_ != 0) return false;
-        const TimePoint known_at = (std::max)(used_at_, polled_at_);
+        const TimePoint known_at = std::max(used_at_, polled_at_);
         return suspect || now - known_at > (in_flight() != 0 ? Duration::zero() : trusted_for);
     }
     void note_poll(TimePoint now) noexcept {
@@ -492,7 +492,7 @@ class Pipeline {
         const os::LinkState link = os::link_state(session_->fd());
         Duration longest = round_trips * link.round_trip;
         if (!link.is_retransmitting) longest += first_number_ < first_replies ? crowded_server : calm_server;
-        return (std::min)(connecting_, longest);
+        return std::min(connecting_, longest);
     }
 
     /// Erases the answered entries once they are many, and the greater part.
@@ -547,8 +547,8 @@ class Pipeline {
     Duration connecting_;
     TimePoint made_at_;
     TimePoint used_at_;  // when a command was last added
-    TimePoint polled_at_ = (TimePoint::min)();
-    TimePoint missed_deadline_at_ = (TimePoint::min)();
+    TimePoint polled_at_ = TimePoint::min();
+    TimePoint missed_deadline_at_ = TimePoint::min();
     TimePoint quiet_since_;    // start of the server's silence; may be too early if nothing is in flight
     bool maybe_dead_ = false;  // the link was idle, and the server has not replied since
 

@@ -72,7 +72,7 @@ class Renewal {
         if (pipeline == nullptr) return saturating_add(now, max_age_ / 4);
         // The server's count includes the login. The cap leaves a slowly established session some time for
         // use.
-        const TimePoint born = pipeline->made_at() - (std::min)(pipeline->connecting_took(), max_age_ / 2);
+        const TimePoint born = pipeline->made_at() - std::min(pipeline->connecting_took(), max_age_ / 2);
         const TimePoint due = saturating_add(born, max_age_ - max_age_ / 4);
         // This leaves time for the last replies.
         const TimePoint end = saturating_add(born, max_age_ - max_age_ / 20);
@@ -83,7 +83,7 @@ class Renewal {
         }
         if (replace({end, &stop}, lock)) return now;
         constexpr Duration longest_pause = std::chrono::seconds{5};
-        return (std::min)(end, SteadyClock::now() + (std::min)(max_age_ / 50, longest_pause));
+        return std::min(end, SteadyClock::now() + std::min(max_age_ / 50, longest_pause));
     }
 
     /// Makes one attempt. Returns true if a new session now takes the commands.

@@ -31,7 +31,7 @@ class ReplicaWait {
     void note_grant(Deadline deadline, std::size_t in_flight) {
         const std::size_t most = held_.size() + in_flight + 1;
         if (held_.capacity() < most) held_.reserve(2 * most);  // so that hold() needs no memory
-        latest_deadline_ = (std::max)(latest_deadline_.value_or(deadline), deadline);
+        latest_deadline_ = std::max(latest_deadline_.value_or(deadline), deadline);
     }
 
     /// Call it instead of adding a WAIT, if all grants were refused or given up.

@@ -87,8 +87,8 @@ class ConnectTime {
     [[nodiscard]] Deadline end(TimePoint now, Deadline of_call) const {
         const Duration outage = cut_off_since_ ? now - *cut_off_since_ : Duration::zero();
         // If the server was never reached, no lease depends on it, so the time may grow faster.
-        const Duration own = took_ ? (std::max)(4 * *took_, outage / 4) : at_first + 2 * outage;
-        return (std::max)(of_call, saturating_add(now, (std::min)(own, Connector::longest_silence) + extra_));
+        const Duration own = took_ ? std::max(4 * *took_, outage / 4) : at_first + 2 * outage;
+        return std::max(of_call, saturating_add(now, std::min(own, Connector::longest_silence) + extra_));
     }
 
     /// Whether the attempt may have to continue after this call has ended.
@@ -155,7 +155,7 @@ class Sessions {
     [[nodiscard]] bool connecting() const noexcept { return connecting_; }
     /// When a thread may begin to connect. Never, while another one does: that thread will send the queue.
     [[nodiscard]] TimePoint next_attempt() const noexcept {
-        return connecting_ ? (TimePoint::max)() : outage_.retry_at();
+        return connecting_ ? TimePoint::max() : outage_.retry_at();
     }
     /// Why there is no session.
     [[nodiscard]] const Outage& outage() const noexcept { return outage_; }
@@ -329,7 +329,7 @@ class Sessions {
     ConnectTime connect_time_;
     bool connecting_ = false;
     bool network_forgets_ = false;
-    TimePoint keep_despite_missing_replicas_until_ = (TimePoint::min)();
+    TimePoint keep_despite_missing_replicas_until_ = TimePoint::min();
     std::uint64_t opened_ = 0;
     Pipeline* current_ = nullptr;
     std::vector<std::unique_ptr<Pipeline>> pipelines_;

@@ -74,7 +74,7 @@ class LayoutVote {
             while (next_ != end_ && next_->last < slot) ++next_;
             if (next_ == end_) return {};
             const bool is_inside = next_->first <= slot;
-            last = (std::min)(last, is_inside ? int{next_->last} : next_->first - 1);
+            last = std::min(last, is_inside ? int{next_->last} : next_->first - 1);
             return is_inside ? next_->master : Key{};
         }
 

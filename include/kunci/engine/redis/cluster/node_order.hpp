@@ -31,7 +31,7 @@ class NodeOrder {
         bool is_asked = false;    ///< In this round.
         bool is_suspect = false;  ///< It has failed a command since the last round began.
         bool is_ours = false;     ///< Its last answer was a table of our cluster.
-        TimePoint doubted_until = (TimePoint::min)();
+        TimePoint doubted_until = TimePoint::min();
     };
 
     [[nodiscard]] std::size_t size() const noexcept { return entries_.size(); }

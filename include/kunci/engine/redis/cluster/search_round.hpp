@@ -19,7 +19,7 @@ namespace kunci::cluster {
 
 /// Returns how many nodes have given these opinions, at least. A node may have two addresses, as with IPv4 and IPv6.
 [[nodiscard]] inline std::size_t witnesses_of(const std::vector<Opinion>& opinions) {
-    return (std::max)(independent(opinions).size(), (opinions.size() + 1) / 2);
+    return std::max(independent(opinions).size(), (opinions.size() + 1) / 2);
 }
 
 /// What the nodes have answered in one round of a `TableSearch`, sorted by cluster. Value type.
@@ -28,8 +28,8 @@ class SearchRound {
     using Contact = kunci::detail::Contact;
     using UrlHosts = kunci::detail::UrlHosts;
 
-    bool is_poll = false;                    ///< The hosts of the URL are being asked for their cluster.
-    TimePoint ends_at = (TimePoint::max)();  ///< When that ends at the latest.
+    bool is_poll = false;                  ///< The hosts of the URL are being asked for their cluster.
+    TimePoint ends_at = TimePoint::max();  ///< When that ends at the latest.
     std::vector<Opinion> ours;
 
     [[nodiscard]] bool has_table() const noexcept { return !ours.empty() || !others_.empty(); }
@@ -59,8 +59,8 @@ class SearchRound {
         std::size_t most = witnesses_of(ours);
         std::size_t next = 0;
         for (const Group& each : others_) {
-            next = (std::max)(next, (std::min)(most, witnesses_of(each)));
-            most = (std::max)(most, witnesses_of(each));
+            next = std::max(next, std::min(most, witnesses_of(each)));
+            most = std::max(most, witnesses_of(each));
         }
         return most - next;
     }
@@ -70,7 +70,7 @@ class SearchRound {
         const auto rank = [](const Group& each) {
             const Layout& layout = each.front().layout;
             return std::tuple{witnesses_of(each), layout.is_complete(),
-                              (std::min)(each.size(), layout.members.size())};
+                              std::min(each.size(), layout.members.size())};
         };
         const auto best = std::ranges::max_element(others_, {}, rank);
         if (best == others_.end()) return nullptr;

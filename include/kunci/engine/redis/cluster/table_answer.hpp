@@ -47,7 +47,7 @@ using Answer = std::variant<Layout, Trouble>;
     for (std::string_view rest = reply.text(); !rest.empty() && ids.size() < most_nodes;) {
         const std::string_view line = rest.substr(0, rest.find('\n'));
         ids.emplace(line.substr(0, line.find(' ')));
-        rest.remove_prefix((std::min)(rest.size(), line.size() + 1));
+        rest.remove_prefix(std::min(rest.size(), line.size() + 1));
     }
     return ids;
 }

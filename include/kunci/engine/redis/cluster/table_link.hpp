@@ -73,7 +73,7 @@ class TableLink {
         if (begun < asked.backoff.retry_at())
             return Trouble{Errc::connect_timeout, "no answer in time to the last question"};
         // A session that has input was closed by the server.
-        if (asked.session && wait_ready(asked.session->fd(), POLLIN, (TimePoint::min)()) != 0)
+        if (asked.session && wait_ready(asked.session->fd(), POLLIN, TimePoint::min()) != 0)
             asked.session.reset();
         const TimePoint reached_before = asked.connector.began_at();
         const auto trouble = asked.session ? std::nullopt : asked.connector.dial(node, asked.session, limit);

@@ -68,12 +68,12 @@ class TableSearch {
 
     /// When to call `next`.
     [[nodiscard]] TimePoint due_at() const noexcept {
-        if (round_) return awaits_names() ? names_awaited_until() : (TimePoint::min)();
-        if (began_at_ == (TimePoint::min)()) return began_at_;
+        if (round_) return awaits_names() ? names_awaited_until() : TimePoint::min();
+        if (began_at_ == TimePoint::min()) return began_at_;
         // A large table is fetched less often, because it costs the node more.
         const auto size = static_cast<Duration::rep>(layout_.spans.size() + layout_.members.size());
         if (!has_table_ && !is_wanted_) return began_at_ + rare_pause;
-        if (!is_in_trouble()) return began_at_ + (std::min)(usual_pause * (1 + size / 500), rare_pause);
+        if (!is_in_trouble()) return began_at_ + std::min(usual_pause * (1 + size / 500), rare_pause);
         // A long outage must not be made worse by all clients asking often.
         return began_at_ + std::clamp((began_at_ - trouble_since_) / 20, shortest_pause, usual_pause);
     }
@@ -106,7 +106,7 @@ class TableSearch {
         const Duration took = now - asked_at_;
         if (!round_->has_table()) {
             timeout_ = std::clamp(8 * took, shortest_timeout, longest_timeout);
-            if (!has_table_) round_->ends_at = now + (std::max)(grace, (std::min)(8 * took, longest_timeout));
+            if (!has_table_) round_->ends_at = now + std::max(grace, std::min(8 * took, longest_timeout));
         }
         const bool knows_cluster = !layout_.spans.empty();
         if (knows_cluster && layout->is_same_cluster(layout_))
@@ -153,8 +153,8 @@ class TableSearch {
 
     [[nodiscard]] Duration timeout_at(TimePoint now) const {
         // One host that hangs must leave time for another.
-        if (round_->is_poll && round_->ends_at != (TimePoint::max)())
-            return (std::min)(round_->ends_at - now, (std::max)(grace, timeout_ - grace) / 2);
+        if (round_->is_poll && round_->ends_at != TimePoint::max())
+            return std::min(round_->ends_at - now, std::max(grace, timeout_ - grace) / 2);
         // The short timeout only gives other nodes their chance.
         return round_->has_table() || order_.next(false, now) != nullptr ? timeout_ : longest_timeout;
     }
@@ -169,7 +169,7 @@ class TableSearch {
 
     [[nodiscard]] bool awaits_names() const noexcept {
         return !has_table_ && hosts_.is_pending && round_->is_poll && !is_poll_decided() &&
-               order_.next(true, (TimePoint::max)()) == nullptr;
+               order_.next(true, TimePoint::max()) == nullptr;
     }
 
     /// The hosts that have failed are asked again meanwhile, because a look-up may hang for long.
@@ -236,7 +236,7 @@ class TableSearch {
         if (round_->ours.empty()) {
             failed_ = *std::move(round_);
             // All nodes may be slow, and a name that is late may yet lead to one.
-            if (now - began_at_ >= timeout_) timeout_ = (std::min)(2 * timeout_, longest_timeout);
+            if (now - began_at_ >= timeout_) timeout_ = std::min(2 * timeout_, longest_timeout);
             if (!has_table_ && hosts_.is_pending) {
                 is_wanted_ = true;
             } else {
@@ -281,7 +281,7 @@ class TableSearch {
     bool has_table_ = false;
     bool is_confirmed_ = false;  // two hosts of the URL belong to this cluster, or its only one does
     int rounds_until_second_opinion_ = 0;
-    TimePoint poll_at_ = (TimePoint::min)();
+    TimePoint poll_at_ = TimePoint::min();
     std::optional<TimePoint> silent_since_;  // no known node has answered since
 
     std::optional<SearchRound> round_;
@@ -292,11 +292,11 @@ class TableSearch {
     TimePoint asked_at_;
     Duration timeout_ = shortest_timeout;
 
-    TimePoint began_at_ = (TimePoint::min)();  // of the latest round
+    TimePoint began_at_ = TimePoint::min();  // of the latest round
     bool is_wanted_ = false;
     bool was_in_trouble_ = false;  // when the latest round began
     TimePoint trouble_since_;
-    TimePoint suspect_until_ = (TimePoint::min)();
+    TimePoint suspect_until_ = TimePoint::min();
 };
 
 }  // namespace kunci::cluster

@@ -99,8 +99,8 @@ class Connector {
         wanted_by_ = wanted_by;
         TimePoint now = SteadyClock::now();
         // The rest of the limit is for a handshake that has begun.
-        const Limit reaching = limit.or_at((std::max)(wanted_by, now + longest_silence));
-        Deadline name_by = (std::min)(wanted_by, now + 2 * ConnectRace::longest_pause);
+        const Limit reaching = limit.or_at(std::max(wanted_by, now + longest_silence));
+        Deadline name_by = std::min(wanted_by, now + 2 * ConnectRace::longest_pause);
         Deadline each_by = wanted_by;
         ConnectRace race;
         while (true) {
@@ -253,8 +253,7 @@ class Connector {
         step_ = Step::login;
         // A proxy may have shaken hands for a server that it cannot reach. The handshake has shown what is slow here.
         const TimePoint now = SteadyClock::now();
-        const Deadline patience =
-            (std::max)(wanted_by_, now + std::chrono::seconds{2} + 4 * (now - began_at_));
+        const Deadline patience = std::max(wanted_by_, now + std::chrono::seconds{2} + 4 * (now - began_at_));
         std::optional<Fault> fault =
             login.exchange(session, where_, target_.url.tls ? limit.or_at(patience) : limit);
         if (!fault || fault->code != Errc::unreachable) return fault;

@@ -80,7 +80,7 @@ inline constexpr std::string_view trying_wait = "WAIT for acknowledged_by";
     const auto told = whole_number<std::int64_t>(info_field(info, "uptime_in_seconds").value_or(""));
     if (!told) return std::nullopt;
     // Redis subtracts two times in whole seconds: from 0.9 to 2.0 it counts two.
-    return std::chrono::seconds{(std::max)(*told, std::int64_t{1}) - 1};
+    return std::chrono::seconds{std::max(*told, std::int64_t{1}) - 1};
 }
 
 /// Returns the role in a reply to ROLE or to HELLO. Empty if it has none.

@@ -173,7 +173,7 @@ struct ReaderCallbacks {
 /// the front of `bytes` to `replies`. Returns false if `bytes` starts with anything else. hiredis would need
 /// twenty times as many instructions.
 [[nodiscard]] inline bool take_short_reply(std::string_view& bytes, std::vector<Reply>& replies) {
-    const std::size_t longest = (std::min)(bytes.size(), std::size_t{32});
+    const std::size_t longest = std::min(bytes.size(), std::size_t{32});
     std::size_t end = 0;
     // Faster than memchr for three bytes. A lone '\n' ends the loop too, because hiredis 1.2 refuses it.
     while (end != longest && static_cast<unsigned char>(bytes[end]) > '\r') ++end;
@@ -265,7 +265,7 @@ class ReplyParser {
         if (open_line_ != 0 || rest.find(line_end) == std::string_view::npos) {
             open_line_ = rest.size();
             constexpr std::size_t longest_number = 21;  // with its sign and '\r'; such a line is no text
-            return rest.size() - (std::min)(rest.size(), longest_number);
+            return rest.size() - std::min(rest.size(), longest_number);
         }
         std::size_t length = 0;
         const auto parsed = std::from_chars(rest.data(), rest.data() + rest.size(), length);

@@ -26,19 +26,19 @@ class Backoff {
     /// an attempt that was itself slow.
     void failed(TimePoint at) {
         retry_at_ = saturating_add(at, delay_ - jitter_.up_to(delay_ / 2));
-        delay_ = (std::min)(delay_ * 2, most_);
+        delay_ = std::min(delay_ * 2, most_);
     }
 
     void succeeded() noexcept {
         delay_ = first_;
-        retry_at_ = (TimePoint::min)();
+        retry_at_ = TimePoint::min();
     }
 
   private:
     Duration first_ = shortest;
     Duration most_ = longest;
     Duration delay_ = first_;
-    TimePoint retry_at_ = (TimePoint::min)();
+    TimePoint retry_at_ = TimePoint::min();
     // The jitter need not be secret. The clock gives each client a different seed.
     Jitter jitter_{static_cast<std::uint64_t>(SteadyClock::now().time_since_epoch().count())};
 };

@@ -152,14 +152,14 @@ class ConnectRace {
         }
         for (turn_ = 0; endpoints[turn_] != result.endpoint;) ++turn_;  // the next address moves up
         algo::erase_if(endpoints, [&](const Endpoint& each) { return each == result.endpoint; });
-        next_at_ = (TimePoint::min)();
+        next_at_ = TimePoint::min();
         return result;
     }
 
     std::array<Entry, most> entries_;
     std::size_t turn_ = 0;  // the index of the next address, before it wraps around
     std::size_t repeated_ = 0;
-    TimePoint next_at_ = (TimePoint::min)();
+    TimePoint next_at_ = TimePoint::min();
 };
 
 }  // namespace kunci::detail::redis

@@ -83,7 +83,7 @@ class HostNames {
         UrlHosts all{hosts_.size()};
         for (const Host& host : hosts_) {
             // A name with many addresses leaves room for the other hosts.
-            const std::size_t taken = (std::min)(host.addresses.size(), most_addresses / hosts_.size());
+            const std::size_t taken = std::min(host.addresses.size(), most_addresses / hosts_.size());
             for (std::size_t i = 0; i < taken; ++i) {
                 const HostAndPort address{host.addresses[i], host.name.port};
                 if (algo::find(all.contacts, address, &Contact::address) == all.contacts.end())
@@ -109,7 +109,7 @@ class HostNames {
         const bool is_numeric = !get_addresses(name.host, name.port, AI_NUMERICHOST).endpoints.empty();
         std::vector<std::string> addresses;  // guarded by mutex_, as is error
         Trouble error;
-        TimePoint begun_at = (TimePoint::min)();
+        TimePoint begun_at = TimePoint::min();
         std::atomic<bool> is_running{false};
         std::thread thread;
     };
@@ -120,7 +120,7 @@ class HostNames {
         Trouble error{Errc::name_not_found, "no memory"};  // short enough to need none
         try {
             Resolver resolver{url_at(target_.url, host.name), target_.look_up};
-            const Addresses found = resolver.resolve({(Deadline::max)(), &stop});
+            const Addresses found = resolver.resolve({Deadline::max(), &stop});
             for (const Endpoint& each : found.endpoints) addresses.push_back(each.numeric_host());
             error = {found.code, found.error};
         } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): see above

@@ -37,7 +37,7 @@ inline constexpr Duration forgettable_link_is_sound_for = std::chrono::milliseco
 [[nodiscard, gnu::cold]] inline bool is_idle_link(int fd, Duration unused, Duration measured_wait,
                                                   Duration sound_for) {
     const std::optional<Duration> wait = os::last_reply_took(fd, measured_wait);
-    return wait && unused - (std::max)(*wait, Duration::zero()) > sound_for;
+    return wait && unused - std::max(*wait, Duration::zero()) > sound_for;
 }
 
 /// Returns the deadline for the first reply on an idle link. The link may be dead, and only silence shows

@@ -34,7 +34,7 @@ class Limit {
 
     /// Returns this limit, but with `deadline` if that is earlier.
     [[nodiscard]] Limit or_at(Deadline deadline) const noexcept {
-        return {(std::min)(deadline_, deadline), stop_};
+        return {std::min(deadline_, deadline), stop_};
     }
 
     /// Returns this limit, shortened to 1/`parts` of the time until `end` or its own deadline, whichever is
@@ -42,7 +42,7 @@ class Limit {
     [[nodiscard]] Limit or_after_part(Deadline end, std::size_t parts) const noexcept {
         const TimePoint now = SteadyClock::now();
         return or_at(saturating_add(
-            now, saturating_until(now, (std::min)(end, deadline_)) / static_cast<Duration::rep>(parts)));
+            now, saturating_until(now, std::min(end, deadline_)) / static_cast<Duration::rep>(parts)));
     }
 
     /// The longest single sleep on descriptors. It is at most a second, because the kernel's timer stops
@@ -51,8 +51,8 @@ class Limit {
     [[nodiscard]] Duration longest_sleep(TimePoint now) const {
         if (is_stopped()) return Duration::zero();
         constexpr Duration longest = std::chrono::seconds{1};
-        return (std::min)(saturating_until(now, deadline_),
-                          stop_ == nullptr ? longest : longest_without_wakeup);
+        return std::min(saturating_until(now, deadline_),
+                        stop_ == nullptr ? longest : longest_without_wakeup);
     }
     /// `longest_sleep()` in milliseconds, for poll(). Rounds up: rounding down would spin through the last
     /// millisecond.
@@ -99,7 +99,7 @@ inline void wait_for_either(int one, int other, const Limit& limit) {
     constexpr Duration longest = std::chrono::hours{1};  // the timeout must fit into an int
     for (TimePoint now = SteadyClock::now(); true;) {
         const auto left =
-            std::chrono::ceil<std::chrono::milliseconds>((std::min)(saturating_until(now, until), longest));
+            std::chrono::ceil<std::chrono::milliseconds>(std::min(saturating_until(now, until), longest));
         if (::poll(interests.data(), static_cast<nfds_t>(interests.size()), static_cast<int>(left.count())) >
             0)
             return true;

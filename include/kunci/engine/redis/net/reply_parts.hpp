@@ -45,7 +45,7 @@ namespace kunci::detail {
     if (host.size() > longest_host || !algo::all_of(host, is_printable)) return std::nullopt;
     if (host.empty()) host = asked_host;
     if (host.empty() || host == "?") return std::nullopt;
-    if (port < 1 || port > (std::numeric_limits<std::uint16_t>::max)()) return std::nullopt;
+    if (port < 1 || port > std::numeric_limits<std::uint16_t>::max()) return std::nullopt;
     return HostAndPort{std::string{host}, static_cast<std::uint16_t>(port)};
 }
 

@@ -135,7 +135,7 @@ class Resolver {
     /// Returns the addresses. After a timeout or a temporary failure, returns those of the last successful
     /// look-up, if any. If such a fallback exists, waits for only half of the time until `wanted_by`. That
     /// leaves the other half for connecting.
-    [[nodiscard]] Addresses resolve(const Limit& limit, Deadline wanted_by = (Deadline::max)()) {
+    [[nodiscard]] Addresses resolve(const Limit& limit, Deadline wanted_by = Deadline::max()) {
         if (!fixed_.endpoints.empty()) return fixed_;
         try {
             if (!pending_)

@@ -40,7 +40,7 @@ namespace kunci::detail::redis {
     std::string tidy;
     constexpr std::string_view blanks = " \t\n";
     for (std::size_t at = 0; (at = text.find_first_not_of(blanks, at)) != std::string::npos;) {
-        const std::size_t end = (std::min)(text.find('\n', at), text.size());
+        const std::size_t end = std::min(text.find('\n', at), text.size());
         tidy.append(text, at, text.find_last_not_of(blanks, end) + 1 - at).push_back('\n');
         at = end;
     }

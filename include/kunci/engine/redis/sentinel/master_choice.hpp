@@ -71,8 +71,8 @@ class MasterChoice {
             const Report& each = *voice.report;
             if (each.master != known.master) continue;
             if (!each.run_id.empty()) known.run_id = each.run_id;
-            known.epoch = (std::max)(known.epoch, each.epoch);
-            known.down_after = (std::max)(known.down_after, each.down_after);
+            known.epoch = std::max(known.epoch, each.epoch);
+            known.down_after = std::max(known.down_after, each.down_after);
             for (const HostAndPort& replica : each.replicas) known.replicas.push_back(replica);
             for (const Peer& peer : each.peers) {
                 known.peers.push_back(peer);
@@ -87,9 +87,7 @@ class MasterChoice {
     }
 
     /// When to call `decide` even without an answer.
-    [[nodiscard]] TimePoint wake_at() const {
-        return chosen_ || is_overdue_ ? (TimePoint::max)() : choose_by_;
-    }
+    [[nodiscard]] TimePoint wake_at() const { return chosen_ || is_overdue_ ? TimePoint::max() : choose_by_; }
 
     /// Whether the vote may depend on what the server that `sentinel` names says of itself.
     [[nodiscard]] bool wants_role(const Contact& sentinel, TimePoint now) const {
@@ -143,7 +141,7 @@ class MasterChoice {
     }
 
     void choose_first(const std::vector<Voice>& voices, TimePoint now) {
-        choose_by_ = voices.empty() ? (TimePoint::max)() : (std::min)(choose_by_, saturating_add(now, grace));
+        choose_by_ = voices.empty() ? TimePoint::max() : std::min(choose_by_, saturating_add(now, grace));
         is_overdue_ = now >= choose_by_;
         const Winner winner = count_votes(voices);
         if (winner.report == nullptr) return;
@@ -187,7 +185,7 @@ class MasterChoice {
             if (has_lasted(now) && troubled_at_ >= outvoted_since_) choose(*winner.report, false);
             return;
         }
-        outvoted_since_ = (TimePoint::max)();
+        outvoted_since_ = TimePoint::max();
         if (is_firm(winner)) {
             is_confirmed_ |= confirms(winner);
             was_outvoted_ = false;
@@ -201,7 +199,7 @@ class MasterChoice {
 
     /// Notes that another server has won the vote. Returns true if that has been so for `patience`.
     [[nodiscard]] bool has_lasted(TimePoint now) {
-        outvoted_since_ = (std::min)(outvoted_since_, now);
+        outvoted_since_ = std::min(outvoted_since_, now);
         return now - outvoted_since_ >= patience;
     }
 
@@ -227,16 +225,16 @@ class MasterChoice {
         chosen_ = Report{report};  // copied first, so that running out of memory changes nothing
         is_confirmed_ = is_confirmed;
         was_outvoted_ = false;
-        outvoted_since_ = (TimePoint::max)();
+        outvoted_since_ = TimePoint::max();
     }
 
     SentinelRoster roster_;
     std::optional<Report> chosen_;  // with the replicas and peers of all sentinels that name it
     bool is_confirmed_ = false;     // by the URL's sentinels; so is a successor of such a master
     bool was_outvoted_ = false;     // in the last vote with a firm result
-    TimePoint outvoted_since_ = (TimePoint::max)();
-    TimePoint troubled_at_ = (TimePoint::min)();
-    TimePoint choose_by_ = (TimePoint::max)();
+    TimePoint outvoted_since_ = TimePoint::max();
+    TimePoint troubled_at_ = TimePoint::min();
+    TimePoint choose_by_ = TimePoint::max();
     bool is_overdue_ = false;  // choose_by_ has passed
 };
 

@@ -123,7 +123,7 @@ struct Winner {
     winner.is_of_url = winner.votes >= 2 && algo::find(voters, false, &Voice::is_listed) == voters.end();
     if (best == nullptr || best->role == Role::proven || !has_other_address(candidates, *best->report))
         return winner;
-    winner.votes = (std::min)(winner.votes, count_naming(all, best->report->master));
+    winner.votes = std::min(winner.votes, count_naming(all, best->report->master));
     return has_majority(*best) || best->names_master() ? winner : Winner{};
 }
 

@@ -185,7 +185,7 @@ class SentinelLink {
     }
     [[nodiscard]] TimePoint due_at() const noexcept {
         return asked_at_ +
-               (is_wanted_ ? std::clamp(rest_, shortest_pause, usual_pause) : (std::max)(rest_, usual_pause));
+               (is_wanted_ ? std::clamp(rest_, shortest_pause, usual_pause) : std::max(rest_, usual_pause));
     }
     [[nodiscard]] bool is_due() const noexcept {
         return stop_.stop_requested() || SteadyClock::now() >= due_at();
@@ -196,8 +196,7 @@ class SentinelLink {
         const int waker = waker_.fd();
         waker_.arm();
         Deadline until = due_at();
-        if (waker < 0)
-            until = (std::min)(until, SteadyClock::now() + Waker::longest_sleep_without_descriptor);
+        if (waker < 0) until = std::min(until, SteadyClock::now() + Waker::longest_sleep_without_descriptor);
         if (!stop_.stop_requested() && waker_.fall_asleep()) wait_for_either(fd, waker, until);
         waker_.disarm();
         waker_.clear();

@@ -41,7 +41,7 @@ class SentinelRoster {
         Contact contact;
         std::string expected_id = {};  ///< Of a learned one.
         Answer answer = Trouble{Errc::unreachable, "no answer yet"};
-        TimePoint answered_at = (TimePoint::min)();
+        TimePoint answered_at = TimePoint::min();
         Role role = Role::not_asked;  ///< Of the server that it names.
         bool has_ever_reported = false;
     };
@@ -109,7 +109,7 @@ class SentinelRoster {
     /// How many sentinels of the URL have neither answered nor failed yet.
     [[nodiscard]] std::size_t pending() const {
         const auto is_pending = [](const Member& each) {
-            return each.contact.is_listed() && each.answered_at == (TimePoint::min)();
+            return each.contact.is_listed() && each.answered_at == TimePoint::min();
         };
         return algo::count_if(members_, is_pending) + (hosts_.is_pending ? 1 : 0);
     }

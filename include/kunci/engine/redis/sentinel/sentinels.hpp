@@ -164,12 +164,12 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
         choice_.note_hosts(names_.hosts());
         update_links();
         for_each_link([](SentinelLink& each) { each.ask_soon(); });
-        for (TimePoint now = begun, fails_at = (TimePoint::max)(); true; now = SteadyClock::now()) {
+        for (TimePoint now = begun, fails_at = TimePoint::max(); true; now = SteadyClock::now()) {
             if (choice_.master() == nullptr) decide(now);
             if (choice_.master() != nullptr) return std::nullopt;
             // Those that fail may only be faster than one that knows the master.
             const std::optional<Errc> code = choice_.failure(begun, now);
-            fails_at = code ? (std::min)(fails_at, now + sentinel::MasterChoice::grace) : (TimePoint::max)();
+            fails_at = code ? std::min(fails_at, now + sentinel::MasterChoice::grace) : TimePoint::max();
             if (code && (now >= fails_at || choice_.roster().pending() == 0)) return without_master(*code);
             if (limit.has_passed(now)) return without_master(code.value_or(Errc::connect_timeout));
             sleep_on(answered_, lock, limit.or_at(choice_.wake_at()).or_at(fails_at));

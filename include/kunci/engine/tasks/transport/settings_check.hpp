@@ -96,7 +96,7 @@ class SettingsCheck {
 
     Transport& nodes_;
     // These three spare each refresh and each event the mutex.
-    std::atomic<TimePoint> all_known_at_{(TimePoint::min)()};
+    std::atomic<TimePoint> all_known_at_{TimePoint::min()};
     std::atomic<Duration> least_ttl_without_warning_{Duration::zero()};
     std::atomic<bool> may_have_warnings_{false};
     std::mutex mutex_;

@@ -170,7 +170,7 @@ class WatchedNodes final : public Transport {
     std::unique_ptr<Events> events_;  // null with one server, or without an observer
     std::unique_ptr<Settings> settings_;
     std::atomic<Listener*> listener_{nullptr};
-    std::atomic<TimePoint> new_server_at_{(TimePoint::min)()};
+    std::atomic<TimePoint> new_server_at_{TimePoint::min()};
     std::array<protocol::ServerFacts, NodeSet::capacity> known_;
 };
 

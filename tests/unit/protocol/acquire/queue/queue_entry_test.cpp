@@ -86,7 +86,7 @@ TEST_F(QueueEntryTest, rests_ever_longer_from_fast_polls_that_do_not_win_the_loc
     EXPECT_TRUE(later > 0 && later <= 20) << later;
 }
 
-TEST_F(QueueEntryTest, promises_older_releases_a_message_only_for_a_guard_that_frees_one_server) {
+TEST_F(QueueEntryTest, announces_a_message_only_for_a_guard_that_frees_one_server) {
     const auto kind = [&](std::string_view token, bool is_one_server = true) {
         QueueEntry entry{client_.news, is_one_server};
         entry.make(token);

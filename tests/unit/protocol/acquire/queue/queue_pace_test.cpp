@@ -49,7 +49,7 @@ TEST(QueuePaceTest, lets_a_waiter_without_messages_find_its_reservation) {
 TEST(QueuePaceTest, gives_a_slow_link_more_time_but_never_more_than_its_ttl) {
     EXPECT_EQ(QueuePace::reservation(30s, 1ms), 1s);
     EXPECT_EQ(QueuePace::reservation(30s, 2s), 4s);
-    EXPECT_EQ(QueuePace::reservation(3s, (Duration::max)()), 3s);
+    EXPECT_EQ(QueuePace::reservation(3s, Duration::max()), 3s);
     EXPECT_EQ(QueuePace::life(50ms, 1ms), 3s);
     EXPECT_EQ(QueuePace::life(50ms, 2s), 6s);
 }

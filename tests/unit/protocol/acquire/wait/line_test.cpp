@@ -204,7 +204,7 @@ TEST_F(BusyLineTest, passes_the_lock_on_at_once_within_a_period) {
 TEST_F(BusyLineTest, spends_no_gap_on_a_release_in_the_background) {
     client_.now += 970ms;
     client_.line->note_background_release(client_.now);
-    EXPECT_EQ(client_.line->own_gaps().ends_at(), (TimePoint::min)());
+    EXPECT_EQ(client_.line->own_gaps().ends_at(), TimePoint::min());
     release_after(10ms);
     EXPECT_EQ(all_[2].pause(), 57ms);
 }

@@ -45,7 +45,7 @@ namespace kunci::protocol::gaps {
 /// between them miss most of their turns, so they need the gaps.
 [[nodiscard]] inline bool needs_gap(const RetryPolicy& policy, std::int64_t limit, Duration away_for) {
     if (limit > 1) return must_pass_gap(policy, limit);
-    return policy.wait_timeout <= (std::min)(RetryPolicy::shortest_first_try, 4 * away_for);
+    return policy.wait_timeout <= std::min(RetryPolicy::shortest_first_try, 4 * away_for);
 }
 
 }  // namespace kunci::protocol::gaps

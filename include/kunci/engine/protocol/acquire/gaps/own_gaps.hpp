@@ -43,7 +43,7 @@ class OwnGaps {
     }
 
     void note_step(TimePoint now) {
-        if (now >= ends_at_) ends_at_ = (TimePoint::min)();
+        if (now >= ends_at_) ends_at_ = TimePoint::min();
     }
 
   private:
@@ -58,7 +58,7 @@ class OwnGaps {
     }
 
     std::optional<TimePoint> due_at_;
-    TimePoint ends_at_ = (TimePoint::min)();
+    TimePoint ends_at_ = TimePoint::min();
     bool was_missed_ = false;
 };
 

@@ -36,7 +36,7 @@ class RepeatedTries {
     /// The same, for the acquire that then does so.
     [[nodiscard]] bool take_intent(const LockKey& key, TimePoint now) {
         Note* note = due_note(key, now);
-        if (note != nullptr) note->until = (TimePoint::min)();
+        if (note != nullptr) note->until = TimePoint::min();
         return note != nullptr;
     }
 
@@ -44,7 +44,7 @@ class RepeatedTries {
     // There is no mutex, because a forked child could find it locked.
     struct Note {
         std::atomic<std::size_t> hash{0};
-        std::atomic<TimePoint> until{(TimePoint::min)()};
+        std::atomic<TimePoint> until{TimePoint::min()};
     };
 
     static constexpr Duration recent_for = std::chrono::seconds{5};
@@ -62,7 +62,7 @@ class RepeatedTries {
         return note.hash == hash && now < until && until - now <= recent_for - pause ? &note : nullptr;
     }
 
-    std::atomic<TimePoint> until_{(TimePoint::min)()};  // of the last note
+    std::atomic<TimePoint> until_{TimePoint::min()};  // of the last note
     std::array<Note, 64> notes_;
 };
 

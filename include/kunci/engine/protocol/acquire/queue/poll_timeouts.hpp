@@ -44,7 +44,7 @@ class PollTimeouts {
 
     std::optional<TimePoint> silent_since_;  // the first timeout that no reply has followed
     TimePoint recur_since_;
-    TimePoint last_at_ = (TimePoint::min)();
+    TimePoint last_at_ = TimePoint::min();
 };
 
 }  // namespace kunci::protocol

@@ -27,7 +27,7 @@ namespace kunci::protocol {
         terms.heeds_queue() && hands_over(nodes[index], terms) && LockCommands::has_queue(key);
     if (!heeds_queue) return WaitMode::ignores_queue;
     return index == terms.queue_node ? try_terms.wait_mode
-                                     : (std::min)(try_terms.wait_mode, WaitMode::waits_briefly);
+                                     : std::min(try_terms.wait_mode, WaitMode::waits_briefly);
 }
 
 /// Call after the outcome of each command. Returns true if the command has named keys of the queue, and is repeated at

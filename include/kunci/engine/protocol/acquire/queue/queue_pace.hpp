@@ -43,35 +43,34 @@ struct QueuePace {
 
     [[nodiscard]] Duration pause_of_listener(Duration retry_interval) const {
         if (position > near_front)
-            return longest_pause_near_front * (std::min)(position, far_back) / near_front;
-        const Duration of_first = (std::min)(retry_interval, longest_pause);
+            return longest_pause_near_front * std::min(position, far_back) / near_front;
+        const Duration of_first = std::min(retry_interval, longest_pause);
         return position == 0 ? of_first : doubled(of_first, position, longest_pause_near_front);
     }
 
     /// The lock stands idle from the reservation to the next poll. Growing pauses keep that short in a fast queue.
     [[nodiscard]] Duration pause_of_poller(Duration retry_interval, Duration ttl) const {
         const Duration of_first =
-            doubled(std::chrono::milliseconds{2}, polls, (std::min)(retry_interval, longest_pause));
-        return (std::min)((std::max)(of_first, head_start_of_others()), reservation(ttl, {}) / 2);
+            doubled(std::chrono::milliseconds{2}, polls, std::min(retry_interval, longest_pause));
+        return std::min(std::max(of_first, head_start_of_others()), reservation(ttl, {}) / 2);
     }
 
     /// How much later than the first waiter this one polls when the holder's key expires. It must poll too,
     /// because the waiters ahead may have died with the holder. Once it had to act for them, they get no head start.
     [[nodiscard]] Duration head_start_of_others() const {
-        return own_move ? Duration::zero() : (std::min)(position, 4 * far_back) * head_start;
+        return own_move ? Duration::zero() : std::min(position, 4 * far_back) * head_start;
     }
 
     /// How long an entry counts. `time_for_poll`: two round trips.
     [[nodiscard]] static Duration life(Duration retry_interval, Duration time_for_poll) {
         return polls_to_miss *
-               std::clamp((std::max)(retry_interval, time_for_poll), longest_pause_near_front, longest_pause);
+               std::clamp(std::max(retry_interval, time_for_poll), longest_pause_near_front, longest_pause);
     }
 
     /// The most that the waiter can delay the others. On a slow link, that is four round trips: the message and
     /// the claim, a poll in flight, the text of a script, and one to spare.
     [[nodiscard]] static Duration reservation(Duration ttl, Duration time_for_poll) {
-        return (std::min)(ttl,
-                          (std::max)(longest_pause_near_front, 2 * (std::min)(time_for_poll, longest_pause)));
+        return std::min(ttl, std::max(longest_pause_near_front, 2 * std::min(time_for_poll, longest_pause)));
     }
 
   private:
@@ -85,7 +84,7 @@ struct QueuePace {
 
     [[nodiscard]] static Duration doubled(Duration pause, std::int64_t times, Duration longest) {
         for (; times > 0 && pause < longest; --times) pause *= 2;
-        return (std::min)(pause, longest);
+        return std::min(pause, longest);
     }
 };
 
@@ -108,13 +107,13 @@ class Barging {
         if (changes_ < fewest_changes || now - began_at_ < shortest_hunt) return;
         changes_ = 0;
         rests_until_ = saturating_add(now, (now - began_at_) * rest_factor_);
-        rest_factor_ = (std::min)(8 * rest_factor_, 64);
+        rest_factor_ = std::min(8 * rest_factor_, 64);
     }
 
     /// From the second new holder on, each one cuts the pause to a sixteenth.
     [[nodiscard]] Duration shortened(Duration pause) const {
         if (changes_ < 2) return pause;
-        return std::clamp(pause / (1 << 4 * (std::min)(changes_ - 1, 4)), (std::min)(pause, shortest_pause),
+        return std::clamp(pause / (1 << 4 * std::min(changes_ - 1, 4)), std::min(pause, shortest_pause),
                           pause);
     }
 
@@ -131,7 +130,7 @@ class Barging {
     int rest_factor_ = 1;
     TimePoint began_at_;
     TimePoint changed_at_;
-    TimePoint rests_until_ = (TimePoint::min)();
+    TimePoint rests_until_ = TimePoint::min();
 };
 
 }  // namespace kunci::protocol

@@ -36,7 +36,7 @@ class RecentQueues {
         if (note != nullptr && ticket == 0) ticket = note->ticket;
         if (note == nullptr) {
             note = &oldest();
-            note->turn_until = (TimePoint::min)();
+            note->turn_until = TimePoint::min();
         }
         note->hash = hash;
         note->ticket = ticket;
@@ -49,7 +49,7 @@ class RecentQueues {
         Note* note = find(key, now);
         if (note == nullptr) return std::nullopt;
         const std::int64_t ticket = note->ticket;
-        const TimePoint until = note->until.exchange((TimePoint::min)());
+        const TimePoint until = note->until.exchange(TimePoint::min());
         if (now >= until) return std::nullopt;
         return RecentQueue{ticket, recent_for - (until - now)};
     }
@@ -64,7 +64,7 @@ class RecentQueues {
             --note->hand_overs_left;
             note->node_of_turn = *node;
         }
-        note->turn_until = hands_over ? saturating_add(now, turn_lasts) : (TimePoint::min)();
+        note->turn_until = hands_over ? saturating_add(now, turn_lasts) : TimePoint::min();
     }
 
     /// Returns the node of a hand-over whose waiter may not have claimed its turn yet.
@@ -79,10 +79,10 @@ class RecentQueues {
     struct Note {
         std::atomic<std::size_t> hash{0};
         std::atomic<std::int64_t> ticket{0};
-        std::atomic<TimePoint> until{(TimePoint::min)()};
+        std::atomic<TimePoint> until{TimePoint::min()};
         std::atomic<int> hand_overs_left{0};
         std::atomic<NodeIndex> node_of_turn{0};
-        std::atomic<TimePoint> turn_until{(TimePoint::min)()};
+        std::atomic<TimePoint> turn_until{TimePoint::min()};
     };
 
     // The first may leave a gap, and only the second give a turn.
@@ -116,7 +116,7 @@ class RecentQueues {
         return *found;
     }
 
-    std::atomic<TimePoint> until_{(TimePoint::min)()};  // of the last note
+    std::atomic<TimePoint> until_{TimePoint::min()};  // of the last note
     std::array<Note, 64> notes_;
 };
 

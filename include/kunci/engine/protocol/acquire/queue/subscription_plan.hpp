@@ -74,8 +74,8 @@ class SubscriptionPlan {
             return true;
         }
         // The message may still be on its way. If it does not come, the link is dead without a sign.
-        if (state_ == State::listening && (std::max)(opened_at_, heard_at_) <= *trouble.unheard_since)
-            hear_by_ = (std::min)(hear_by_, saturating_add(now, longest_message_delay));
+        if (state_ == State::listening && std::max(opened_at_, heard_at_) <= *trouble.unheard_since)
+            hear_by_ = std::min(hear_by_, saturating_add(now, longest_message_delay));
         return false;
     }
 
@@ -122,7 +122,7 @@ class SubscriptionPlan {
     /// The lock of the newest waiter, for the check.
     [[nodiscard]] std::string_view last_key() const { return last_key_; }
     [[nodiscard]] TimePoint wake_at(TimePoint now) const {
-        return (std::min)(saturating_add(now, longest_sleep), state_ == State::closed ? retry_at_ : hear_by_);
+        return std::min(saturating_add(now, longest_sleep), state_ == State::closed ? retry_at_ : hear_by_);
     }
 
     void note_subscribed(bool succeeded, TimePoint now) {
@@ -137,13 +137,13 @@ class SubscriptionPlan {
         state_ = State::listening;
         is_usable_ = true;
         opened_at_ = now;
-        hear_by_ = (TimePoint::max)();
+        hear_by_ = TimePoint::max();
         ++session_;
     }
 
     void note_message(TimePoint now) {
         heard_at_ = now;
-        hear_by_ = (TimePoint::max)();
+        hear_by_ = TimePoint::max();
     }
 
     /// Call when the subscription has ended by itself.
@@ -197,9 +197,9 @@ class SubscriptionPlan {
     /// The first retry comes at once.
     void back_off(TimePoint now, Duration longest) {
         if (state_ == State::listening && now - opened_at_ >= sound_after) pause_ = Duration::zero();
-        pause_ = (std::min)(pause_, longest);
+        pause_ = std::min(pause_, longest);
         retry_at_ = saturating_add(now, pause_ - jitter_.up_to(pause_ / 2));
-        pause_ = (std::max)(2 * pause_, shortest_pause);
+        pause_ = std::max(2 * pause_, shortest_pause);
     }
 
     std::vector<NodeIndex> nodes_;  // by address
@@ -211,12 +211,12 @@ class SubscriptionPlan {
     std::uint64_t announced_ = 0;  // see take_change()
     std::size_t waiters_ = 0;
     std::string last_key_;
-    TimePoint waited_at_ = (TimePoint::min)();
+    TimePoint waited_at_ = TimePoint::min();
     TimePoint opened_at_;
-    TimePoint heard_at_ = (TimePoint::min)();
-    TimePoint hear_by_ = (TimePoint::max)();
+    TimePoint heard_at_ = TimePoint::min();
+    TimePoint hear_by_ = TimePoint::max();
     PollTimeouts timeouts_;  // of `node()`
-    TimePoint retry_at_ = (TimePoint::min)();
+    TimePoint retry_at_ = TimePoint::min();
     Duration pause_{0};
 };
 

@@ -120,7 +120,7 @@ class Caller {
     [[nodiscard]] Command recall_command() const { return lease_.recall_command(); }
     [[nodiscard]] TimePoint wake_at() const {
         if (!is_in_step()) return wake_at_;
-        return poll_ ? (TimePoint::max)() : lease_.wake_at();
+        return poll_ ? TimePoint::max() : lease_.wake_at();
     }
 
     // ---- for its task: between two steps --------------------------------------------------------------
@@ -169,7 +169,7 @@ class Caller {
         if (is_refused) owner_.hurry_releases(nodes, follows);
         if (!follows) return end_following(false);
         become(State::following);
-        wake_at_ = (std::min)(policy_.ends_at(), saturating_add(now, terms().operation_timeout));
+        wake_at_ = std::min(policy_.ends_at(), saturating_add(now, terms().operation_timeout));
     }
 
     /// `are_released`: the client's own keys that it has awaited are gone. Without a line, only that or a split vote
@@ -189,7 +189,7 @@ class Caller {
     /// For a forked child, which has none of the parent's lines.
     void forget_line() {
         claim_ = Claim::alone;
-        if (state_ == State::standing) try_again((TimePoint::min)());
+        if (state_ == State::standing) try_again(TimePoint::min());
     }
 
     /// Returns the trouble that a poll has met, for the subscription, and clears it. Returns nothing during a try,
@@ -303,7 +303,7 @@ class Caller {
         if (backs_off())
             return wait::after(ended_at_, wait::rest_after_unknown_errors(report_.times()), jitter_);
         return is_late() ? ended_at_
-                         : wait::after(ended_at_, (std::min)(retry_interval, wait::longest_rest), jitter_);
+                         : wait::after(ended_at_, std::min(retry_interval, wait::longest_rest), jitter_);
     }
 
     /// A step whose reply comes after the wait could only turn a definite result into an unknown one.
@@ -366,13 +366,13 @@ class Caller {
 
     void begin_step(State step, Duration timeout, TimePoint now) {
         become(step);
-        limit_ = policy_.limit_of_try(now, (std::min)(timeout, terms().try_timeout()), ends_by_);
+        limit_ = policy_.limit_of_try(now, std::min(timeout, terms().try_timeout()), ends_by_);
         began_at_ = now;
     }
 
     void begin_try(TimePoint now, std::optional<NodeIndex> reserved_on = std::nullopt) {
         poll_.reset();
-        begin_step(State::trying, (Duration::max)(), now);
+        begin_step(State::trying, Duration::max(), now);
         lease_.begin(terms_of_try(now, reserved_on));
     }
 
@@ -456,12 +456,12 @@ class Caller {
     State state_ = State::resting;
     // Invariant: a caller that waits for no holder has no line, so it is always `alone` and never polls.
     Claim claim_ = Claim::alone;
-    TimePoint wake_at_ = (TimePoint::min)();
+    TimePoint wake_at_ = TimePoint::min();
     std::size_t attempts_ = 0;
     WaitReport report_;
     SplitVotes split_votes_;
     std::optional<QueueTrouble> trouble_;
-    TimePoint queue_answered_at_ = (TimePoint::min)();
+    TimePoint queue_answered_at_ = TimePoint::min();
     Duration usual_step_{0};  // before the last poll
 
     // The current step, or else the last one:

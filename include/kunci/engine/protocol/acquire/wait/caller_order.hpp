@@ -49,10 +49,10 @@ class CallerOrder {
 
     /// Until when `member` leaves the next step to an older one that is absent.
     [[nodiscard]] TimePoint awaits_absent_until(const LineMember& member) const {
-        TimePoint until = (TimePoint::min)();
+        TimePoint until = TimePoint::min();
         for (const auto& [key, absent] : absent_) {
             if (key < by_call(member))
-                until = (std::max)(until, saturating_add(absent->absent_since, wait::moment));
+                until = std::max(until, saturating_add(absent->absent_since, wait::moment));
         }
         return until;
     }
@@ -63,7 +63,7 @@ class CallerOrder {
         member.called_at = goes_first ? LineMember::front : member.caller.retry_policy().started;
         member.number = ++last_number_;
         all_.emplace(by_interval(member), &member);
-        latest_deadline_ = (std::max)(latest_deadline_, member.deadline());
+        latest_deadline_ = std::max(latest_deadline_, member.deadline());
     }
 
     void remove(const LineMember& member) noexcept {
@@ -156,7 +156,7 @@ class CallerOrder {
     std::map<SortKey<TimePoint>, LineMember*> passed_over_;  // by deadline
     Cancellations cancellations_;
     std::uint64_t last_number_ = 0;
-    TimePoint latest_deadline_ = (TimePoint::min)();
+    TimePoint latest_deadline_ = TimePoint::min();
 };
 
 }  // namespace kunci::protocol

@@ -31,7 +31,7 @@ class FreePermits {
         // Threads report overlapping claims in any order. The one that has found the fewest was the last.
         const bool is_new = grant.sent_at >= reported_at_;
         if (is_new) reported_at_ = now;
-        reported_ = is_new ? grant.left : (std::min)(reported_, grant.left);
+        reported_ = is_new ? grant.left : std::min(reported_, grant.left);
         if (grant.was_turn && now < has_rivals_until_) reported_ -= reported_ / (rivals_ + 1) * rivals_;
         if (grant.was_turn) hand_overs_ = 0;
         count_ = std::max<std::int64_t>(reported_ - in_flight, 0);
@@ -55,10 +55,10 @@ class FreePermits {
 
     std::int64_t count_ = 0;
     std::int64_t reported_ = 0;
-    TimePoint reported_at_ = (TimePoint::min)();
+    TimePoint reported_at_ = TimePoint::min();
     std::int64_t hand_overs_ = 0;  // since the line's last turn
     std::int64_t rivals_ = 0;
-    TimePoint has_rivals_until_ = (TimePoint::min)();
+    TimePoint has_rivals_until_ = TimePoint::min();
 };
 
 }  // namespace kunci::protocol

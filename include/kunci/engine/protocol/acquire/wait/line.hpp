@@ -89,8 +89,7 @@ class Line {
         join(member, goes_first, now);
         stand(member);
         result_.show_to(member.caller);
-        const bool is_stale =
-            saturating_add(result_.at(), (std::max)(wait::moment, step_time_.last())) <= now;
+        const bool is_stale = saturating_add(result_.at(), std::max(wait::moment, step_time_.last())) <= now;
         if (goes_first || (is_stale && state_ == State::pausing)) {
             const bool would_pass_queue = result_.count() == 0 && !entry_.can_poll();
             plan_.plan(would_pass_queue ? Reason::awaiting_subscription : Reason::new_caller, now);
@@ -105,7 +104,7 @@ class Line {
         if (caller.gives_up(now)) return;
         const NextStep next = order_.first() == &member ? next_step(member) : NextStep{};
         const TimePoint end = end_of_standing(member);
-        member.sleeps_until = now < next.at ? (std::min)(next.at, end) : end;
+        member.sleeps_until = now < next.at ? std::min(next.at, end) : end;
         caller.sleep_until(member.sleeps_until);
         if (now >= next.at) offer_step(member, next.reason, now);
         if (caller.state() != Caller::State::standing || now < end) return;
@@ -200,8 +199,8 @@ class Line {
         claiming,  // members try the lock, one for each permit that may be free
     };
 
-    static constexpr TimePoint at_once = (TimePoint::min)();
-    static constexpr TimePoint never = (TimePoint::max)();
+    static constexpr TimePoint at_once = TimePoint::min();
+    static constexpr TimePoint never = TimePoint::max();
 
     [[nodiscard]] bool is_semaphore() const { return kunci::detail::is_semaphore(limit_); }
 
@@ -224,7 +223,7 @@ class Line {
         member.results_heard = result_.count();
         member.notifies = caller.notifies_at_release();
         order_.add(member, goes_first);
-        longest_ttl_ = (std::max)(longest_ttl_, caller.terms().ttl);
+        longest_ttl_ = std::max(longest_ttl_, caller.terms().ttl);
         if (is_more_urgent && state_ == State::pausing) plan_.plan(Reason::pace, now);
     }
 
@@ -252,7 +251,7 @@ class Line {
     [[nodiscard]] TimePoint end_of_standing(const LineMember& member) const {
         if (member.caller.attempts() != 0) return member.deadline();
         return saturating_add(member.deadline(),
-                              -(std::max)(RetryPolicy::shortest_first_try, step_time_.typical()));
+                              -std::max(RetryPolicy::shortest_first_try, step_time_.typical()));
     }
 
     // ---- taking a step ---------------------------------------------------------------------------------
@@ -313,7 +312,7 @@ class Line {
         plan_.keep_terms_of_entry(caller.terms().ttl);
         // The entry ends before the last wait does, so that the lock is not reserved for a line that has gone.
         const Duration rest = saturating_until(now, order_.latest_deadline()) -
-                              (std::min)(step_time_.typical(), RetryPolicy::shortest_first_try);
+                              std::min(step_time_.typical(), RetryPolicy::shortest_first_try);
         const QueueTerms terms{.life = QueuePace::life(order_.retry_interval(), step_time_.last()),
                                .reservation = QueuePace::reservation(caller.terms().ttl, step_time_.last()),
                                .rest_of_wait = std::max<Duration>(rest, std::chrono::milliseconds{1})};
@@ -404,7 +403,7 @@ class Line {
         // Only the reader that had the turn lets the other readers of its line pass the queue. If those could do
         // the same for later ones, the readers of one client could keep a writer out for ever.
         if (step.claim == Claim::shares_turn) return;
-        const std::int64_t left = (std::min)(step.verdict.free_permits, limit_ - 1);
+        const std::int64_t left = std::min(step.verdict.free_permits, limit_ - 1);
         permits_.note_grant({left, step.began_at, was_turn}, steps_in_flight_, now);
         if (limit_ == kunci::detail::no_limit) last_reader_of_turn_ = order_.last_number();
     }

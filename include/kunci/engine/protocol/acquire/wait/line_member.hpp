@@ -14,7 +14,7 @@ namespace kunci::protocol {
 /// `retry_policy()` and `Owner::wake`.
 struct LineMember {
     /// The `called_at` of a member that goes before all others. See `Engine::give_first_position`.
-    static constexpr TimePoint front = (TimePoint::min)();
+    static constexpr TimePoint front = TimePoint::min();
 
     explicit LineMember(Caller& its_caller) : caller{its_caller} {}
     LineMember(const LineMember&) = delete;
@@ -38,9 +38,9 @@ struct LineMember {
     TimePoint called_at;
     TimePoint absent_since;  ///< See `Line::step_aside`.
     std::size_t results_heard = 0;
-    TimePoint sleeps_until = (TimePoint::min)();  ///< `min()` while it is awake, or has been woken.
-    bool notifies = false;                        ///< See `notifies_at_release`.
-    bool owes_result = false;                     ///< The line awaits the end of its step.
+    TimePoint sleeps_until = TimePoint::min();  ///< `min()` while it is awake, or has been woken.
+    bool notifies = false;                      ///< See `notifies_at_release`.
+    bool owes_result = false;                   ///< The line awaits the end of its step.
 };
 
 }  // namespace kunci::protocol

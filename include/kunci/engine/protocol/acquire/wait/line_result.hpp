@@ -58,7 +58,7 @@ class LineResult {
 
     WaitReport report_;
     std::optional<TryConstraints> constraints_;
-    TimePoint at_ = (TimePoint::min)();
+    TimePoint at_ = TimePoint::min();
     std::size_t count_ = 0;
 };
 

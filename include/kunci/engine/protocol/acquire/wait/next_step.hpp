@@ -116,7 +116,7 @@ enum class Reason : std::uint8_t {
 
 /// When a line acts next, and why.
 struct NextStep {
-    TimePoint at = (TimePoint::max)();
+    TimePoint at = TimePoint::max();
     Reason reason = Reason::nothing_planned;
 };
 

@@ -103,7 +103,7 @@ class PollPlan {
 
     /// That is 25 to 50 ms later, by default.
     [[nodiscard]] TimePoint soon_after(TimePoint start) {
-        return wait::after(start, (std::min)(retry_interval(), wait::moment), jitter_);
+        return wait::after(start, std::min(retry_interval(), wait::moment), jitter_);
     }
 
     /// After a round trip, a release could have ended. After the longer pause, so has any release that a poll after the
@@ -123,7 +123,7 @@ class PollPlan {
         const QueueEntry& entry = line_.entry;
         Duration pause = retry_interval();
         if (entry.is_queued()) {
-            pause = (std::min)(pause, interval_of_entry_);
+            pause = std::min(pause, interval_of_entry_);
             pause =
                 entry.barging.shortened(entry.listens() ? entry.pace.pause_of_listener(pause)
                                                         : entry.pace.pause_of_poller(pause, ttl_of_entry_));

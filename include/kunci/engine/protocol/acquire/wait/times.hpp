@@ -53,31 +53,31 @@ class StepTime {
 
     /// Steps that overlap count as one, because one stall delays them all.
     void note(Duration estimate, TimePoint began_at, TimePoint ended_at) {
-        fastest_ = (std::min)(fastest_, estimate);
+        fastest_ = std::min(fastest_, estimate);
         if (began_at < noted_at_ && estimate >= last_) return;
-        if (std::exchange(noted_at_, ended_at) != (TimePoint::min)()) before_ = last_;
+        if (std::exchange(noted_at_, ended_at) != TimePoint::min()) before_ = last_;
         last_ = estimate;
     }
 
     /// A step that the end of a wait has cut off `after` so long shows only that the link may have become slower.
     void note_cut_off(Duration after, TimePoint now) {
-        if (estimate(after) > last_) note((std::min)(estimate(after), 2 * last_), now, now);
+        if (estimate(after) > last_) note(std::min(estimate(after), 2 * last_), now, now);
         fastest_ = last_;
     }
 
     [[nodiscard]] Duration last() const { return last_; }
     /// The smaller of the last two estimates. One slow step must not end the polling long before the wait.
-    [[nodiscard]] Duration typical() const { return (std::min)(last_, before_); }
+    [[nodiscard]] Duration typical() const { return std::min(last_, before_); }
     /// The same with a margin for jitter. A step that is cut off costs the turn, and the client's connection.
-    [[nodiscard]] Duration ample() const { return typical() + (std::min)(typical(), moment) + 10 * margin; }
+    [[nodiscard]] Duration ample() const { return typical() + std::min(typical(), moment) + 10 * margin; }
     /// The least that is still possible. Slow steps may have met stalls, and only a further step can show that.
-    [[nodiscard]] Duration fastest() const { return (std::min)(fastest_, typical()); }
+    [[nodiscard]] Duration fastest() const { return std::min(fastest_, typical()); }
 
   private:
-    Duration fastest_ = (Duration::max)();  // since a step was cut off
+    Duration fastest_ = Duration::max();  // since a step was cut off
     Duration last_ = margin;
     Duration before_ = RetryPolicy::shortest_first_try;
-    TimePoint noted_at_ = (TimePoint::min)();
+    TimePoint noted_at_ = TimePoint::min();
 };
 
 }  // namespace kunci::protocol::wait

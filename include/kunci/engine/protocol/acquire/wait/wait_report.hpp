@@ -34,7 +34,7 @@ class WaitReport {
     void hear(const WaitReport& others, std::size_t polls) {
         if (polls > others.times_) times_ = 0;  // they had a different result in between
         cut_off_ = false;
-        record(others.refused_, others.verdict_, (std::min)(polls, others.times_));
+        record(others.refused_, others.verdict_, std::min(polls, others.times_));
     }
 
     /// True if the lock was found taken. False if the request failed.
@@ -72,7 +72,7 @@ class TroubleThrottle {
 
     /// Returns whether to report this failure. If so, marks it as reported.
     [[nodiscard]] bool is_news(Errc code, TimePoint now) {
-        const Duration silence = reported_ ? saturating_until(reported_at_, now) : (Duration::max)();
+        const Duration silence = reported_ ? saturating_until(reported_at_, now) : Duration::max();
         if (silence < (reported_ == code ? longest : shortest)) return false;
         reported_ = code;
         reported_at_ = now;
