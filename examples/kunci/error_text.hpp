@@ -24,7 +24,7 @@ namespace kunci::command {
                    "begins or ends with a blank; in a password file, blanks on its line are part of it");
     // The code is `unreachable` if only a few sentinels want the password, and the others are down.
     if (code == Errc::password_required || code == Errc::unreachable)
-        replace_phrase(message, sentinel::missing_password().why,
+        replace_phrase(message, detail::sentinel::missing_password().why,
                        "it wants a password: set KUNCI_SENTINEL_PASSWORD");
     return message;
 }

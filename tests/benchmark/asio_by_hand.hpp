@@ -86,9 +86,9 @@ class AsioByHand {
     [[nodiscard]] Command give_back(std::string_view token, bool hands_over) const {
         Command command{"EVALSHA"};
         if (hands_over) {
-            command.add(scripts::hand_over.sha1).add("2").add(key_).add(waiters_).add(token);
+            command.add(kunci::detail::scripts::hand_over.sha1).add("2").add(key_).add(waiters_).add(token);
         } else {
-            command.add(scripts::release.sha1).add("1").add(key_).add(token);
+            command.add(kunci::detail::scripts::release.sha1).add("1").add(key_).add(token);
         }
         return command;
     }

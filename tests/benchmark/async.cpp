@@ -192,7 +192,7 @@ Task repeat(const std::function<Task()>& cycle, int cycles, TimesInUs& times) {
 class Lone {
   public:
     Lone(std::chrono::microseconds delay, const Scale& scale) : delay_{delay}, scale_{scale} {
-        for (const auto& script : {scripts::release, scripts::hand_over})
+        for (const auto& script : {kunci::detail::scripts::release, kunci::detail::scripts::hand_over})
             server_.command({"SCRIPT", "LOAD", script.text});
     }
 

@@ -27,14 +27,14 @@ class ByHand {
         if (!context_ || context_->err != 0) throw std::runtime_error("cannot connect to " + where.address());
         if (!where.password.empty()) ask("AUTH", where.password);
         ask("SELECT", std::to_string(where.database));
-        ask("SCRIPT", "LOAD", scripts::release.text);
+        ask("SCRIPT", "LOAD", kunci::detail::scripts::release.text);
     }
 
     /// Takes the lock and gives it back.
     void cycle(std::string_view key, std::string_view token = "0123456789abcdef0123456789abcdef") {
         if (ask("SET", key, token, "NX", "PX", "30000")->type == REDIS_REPLY_NIL)
             throw std::runtime_error("somebody else has the lock");
-        if (ask("EVALSHA", scripts::release.sha1, "1", key, token)->integer != 1)
+        if (ask("EVALSHA", kunci::detail::scripts::release.sha1, "1", key, token)->integer != 1)
             throw std::runtime_error("the lock was not ours");
     }
 

@@ -25,6 +25,8 @@
 namespace kunci::benchmark {
 namespace {
 
+namespace scripts = kunci::detail::scripts;
+
 class QueueByHand {
   public:
     /// Hands the lock over when it ends.
@@ -46,7 +48,7 @@ class QueueByHand {
 
     [[nodiscard]] Turn take_turn() {
         const detail::RandomToken token;
-        const protocol::WaiterName name = channel_.name_of_waiter(token.view());
+        const kunci::detail::protocol::WaiterName name = channel_.name_of_waiter(token.view());
         const auto queued =
             commands_.ask("EVALSHA", scripts::queue_up.sha1, "4", key_, mark_, order_, entries_, name.view(),
                           "0", "60000", "1000", "60000", "listens", "0");
@@ -63,7 +65,7 @@ class QueueByHand {
     const std::string mark_{detail::mark_of_waiters(key_).view()};
     const std::string order_{detail::order_of_waiters(key_).view()};
     const std::string entries_{detail::entries_of_waiters(key_).view()};
-    const protocol::Channel channel_{detail::RandomToken{}.view()};
+    const kunci::detail::protocol::Channel channel_{detail::RandomToken{}.view()};
     const bool claims_;
 };
 

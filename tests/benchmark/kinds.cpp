@@ -157,7 +157,8 @@ void print_writer(Limit limit, std::chrono::milliseconds hold, const Extent& ext
     for (int i = 0; i <= extent.rounds; ++i) {
         std::this_thread::sleep_for(100ms + i * 70ms);  // arrives at another point between two gaps each time
         if (extent.writer_shows_intent)
-            sharers.server().command({"EVAL", scripts::claim.text, "1", "lock:k", "writer", "5"});
+            sharers.server().command(
+                {"EVAL", kunci::detail::scripts::claim.text, "1", "lock:k", "writer", "5"});
         const double wait = write_by_polling(writer).count();
         if (i == 0) first = wait;
         if (i > 0) waits.add(wait);

@@ -36,7 +36,8 @@ class ByHandOverTls {
     ByHandOverTls(int port, const std::string& key) {
         constexpr std::string_view token = "0123456789abcdef0123456789abcdef";
         take_ = Command{"SET"}.add(key).add(token).add("NX").add("PX").add("30000").wire();
-        give_back_ = Command{"EVALSHA"}.add(scripts::release.sha1).add("1").add(key).add(token).wire();
+        give_back_ =
+            Command{"EVALSHA"}.add(kunci::detail::scripts::release.sha1).add("1").add(key).add(token).wire();
         const sockaddr_in address = test::loopback(port);
         const int on = 1;
         ::setsockopt(socket_.fd(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
@@ -44,7 +45,7 @@ class ByHandOverTls {
             ::SSL_set_fd(session_.get(), socket_.fd()) != 1 || ::SSL_connect(session_.get()) != 1) {
             throw std::runtime_error("by hand: no TLS");
         }
-        ask(Command{"SCRIPT"}.add("LOAD").add(scripts::release.text).wire());
+        ask(Command{"SCRIPT"}.add("LOAD").add(kunci::detail::scripts::release.text).wire());
     }
 
     /// Takes the lock and gives it back.

@@ -15,6 +15,8 @@
 
 namespace kunci::benchmark {
 
+namespace protocol = kunci::detail::protocol;
+
 /// What it costs to have the refresher of a client keep a lock alive, and to end that, while it keeps 1000 others. All are due
 /// much later, so nobody wakes.
 class Registering {

@@ -202,7 +202,7 @@ TEST_F(Holders, has_a_script_that_tells_no_token_and_a_twin_that_agrees) {
         EXPECT_EQ(model.execute(command, Deadline::max()).reply(), real);
         return real;
     };
-    const std::string script{scripts::holders.text};
+    const std::string script{kunci::detail::scripts::holders.text};
     for (const Words& step : steps) {
         SCOPED_TRACE(step.back());
         same_reply(step);

@@ -27,6 +27,7 @@
 namespace kunci::test {
 namespace {
 
+namespace scripts = kunci::detail::scripts;
 using namespace std::chrono_literals;
 
 // ---- what goes over the wire ----

@@ -15,7 +15,7 @@
 
 namespace {
 
-namespace scripts = kunci::scripts;
+namespace scripts = kunci::detail::scripts;
 
 struct Named {
     std::string_view name;

@@ -12,6 +12,8 @@
 
 namespace kunci::test {
 
+namespace protocol = kunci::detail::protocol;
+
 /// What the callers of one client share for one lock. The client has subscribed on node 0.
 struct LineScript {
     /// Sends a message to the line's entry, if it has one.

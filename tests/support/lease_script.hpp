@@ -15,6 +15,8 @@
 
 namespace kunci::test {
 
+namespace protocol = kunci::detail::protocol;
+
 /// Drives a lease by hand: time is a number that the test sets, and every answer is said aloud.
 class LeaseScript {
   public:

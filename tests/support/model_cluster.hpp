@@ -19,6 +19,8 @@
 
 namespace kunci::test {
 
+namespace cluster = kunci::detail::cluster;
+
 /// Makes a layout with equal ranges from words such as "Aa Bb C": each has a master, and then its replicas.
 /// "-" leaves a range without a master.
 [[nodiscard]] inline cluster::Layout layout_of(std::string_view words) {
@@ -50,10 +52,10 @@ class ModelSearch {
         search.note_hosts(hosts_of(seeds));
     }
 
-    [[nodiscard]] static cluster::UrlHosts hosts_of(std::string_view seeds) {
+    [[nodiscard]] static kunci::detail::UrlHosts hosts_of(std::string_view seeds) {
         std::vector<HostAndPort> hosts;
         for (const char each : seeds) hosts.push_back({std::string{each}, 1});
-        return cluster::UrlHosts::of(hosts);
+        return kunci::detail::UrlHosts::of(hosts);
     }
 
     /// Waits until a round is due, and runs it. Returns the nodes that it has asked.
@@ -65,7 +67,7 @@ class ModelSearch {
             asked += question->node.address.host;
             const std::optional<cluster::Answer> answer = nodes_(asked.back());
             now += answer ? round_trip : question->timeout;
-            search.note(answer.value_or(cluster::Trouble{Errc::no_answer, "no answer"}), now);
+            search.note(answer.value_or(kunci::detail::Trouble{Errc::no_answer, "no answer"}), now);
         }
         return asked;
     }

@@ -71,7 +71,7 @@ class ClusterChecks {
         std::vector<std::string> gaps;
         int next = 0;
         const auto skip_to = [&](int slot) {
-            if (slot > next) gaps.push_back(cluster::range_text(next, slot - 1));
+            if (slot > next) gaps.push_back(detail::cluster::range_text(next, slot - 1));
         };
         for (const Layout::Span& each : layout.spans) {
             skip_to(each.first);

@@ -31,7 +31,7 @@ namespace kunci::command {
     std::vector<HostAndPort> seeds{url.is_unix_socket()
                                        ? HostAndPort{"HOST", number_or_zero<std::uint16_t>(info["tcp_port"])}
                                        : HostAndPort{url.host, url.port}};
-    const cluster::Answer table = table_in(examined.ask({"CLUSTER", "SLOTS"}), seeds.front().host);
+    const detail::cluster::Answer table = table_in(examined.ask({"CLUSTER", "SLOTS"}), seeds.front().host);
     const Layout* layout = std::get_if<Layout>(&table);
     for (const HostAndPort& each : masters_in(layout != nullptr ? *layout : Layout{})) {
         const HostAndPort seed = dialled(each, examined.options());

@@ -81,14 +81,14 @@ class ClusterSurvey {
     }
 
   private:
-    static constexpr std::size_t most_opinions = cluster::LayoutVote::most_opinions;
+    static constexpr std::size_t most_opinions = detail::cluster::LayoutVote::most_opinions;
 
     void choose_cluster() {
-        cluster::SearchRound round;
+        detail::cluster::SearchRound round;
         for (const NodeView& each : views_) {
             if (!each.error) round.note_other(each.contact, each.layout);
         }
-        if (const std::vector<cluster::Opinion>* most = round.strongest_other())
+        if (const std::vector<detail::cluster::Opinion>* most = round.strongest_other())
             layout_ = most->front().layout;
     }
 
@@ -121,16 +121,16 @@ class ClusterSurvey {
                 2 * std::ranges::count_if(views_, agrees) + (view.layout.is_complete() ? 1 : 0), &view);
         }
         std::ranges::stable_sort(ranked, std::ranges::greater{}, [](const auto& each) { return each.first; });
-        std::vector<cluster::Opinion> opinions;
+        std::vector<detail::cluster::Opinion> opinions;
         for (const auto& [rank, view] : ranked) {
             if (opinions.size() < most_opinions) opinions.push_back({view->contact.address, view->layout});
         }
-        const cluster::LayoutVote::IsFailing is_failing = [this](const HostAndPort& node) {
+        const detail::cluster::LayoutVote::IsFailing is_failing = [this](const HostAndPort& node) {
             const NodeView* view = view_at(node);
             return view != nullptr && (view->error || is_foreign(*view));
         };
-        cluster::LayoutVote result{opinions.front().layout, opinions, cluster::LayoutVote::Lone::anything,
-                                   is_failing};
+        detail::cluster::LayoutVote result{opinions.front().layout, opinions,
+                                           detail::cluster::LayoutVote::Lone::anything, is_failing};
         is_settled_ = result.is_settled;
         layout_ = masters_in(result.result).empty() ? opinions.front().layout : std::move(result.result);
     }

@@ -22,7 +22,7 @@
 
 namespace kunci::command {
 
-using cluster::Layout;
+using detail::cluster::Layout;
 
 /// Returns where the master of `span` is. The port is 0 if that is not known.
 [[nodiscard]] inline const HostAndPort& master_of(const Layout& layout, const Layout::Span& span) {
@@ -41,13 +41,13 @@ using cluster::Layout;
 }
 
 /// Like `cluster::answer_in`, but refuses a master that cannot be written in a URL.
-[[nodiscard]] inline cluster::Answer table_in(const Reply& reply, const std::string& asked_host) {
-    cluster::Answer answer = cluster::answer_in(reply, asked_host);
+[[nodiscard]] inline detail::cluster::Answer table_in(const Reply& reply, const std::string& asked_host) {
+    detail::cluster::Answer answer = detail::cluster::answer_in(reply, asked_host);
     const Layout* layout = std::get_if<Layout>(&answer);
     if (layout == nullptr) return answer;
     for (const HostAndPort& each : masters_in(*layout)) {
         if (!fits_in_url(each))
-            return cluster::Trouble{Errc::bad_reply, "it names a master at " + each.text()};
+            return detail::Trouble{Errc::bad_reply, "it names a master at " + each.text()};
     }
     return answer;
 }
@@ -56,7 +56,8 @@ using cluster::Layout;
 [[nodiscard]] inline std::vector<std::string> slots_without_address(const Layout& layout) {
     std::vector<std::string> ranges;
     for (const Layout::Span& each : layout.spans) {
-        if (master_of(layout, each).port == 0) ranges.push_back(cluster::range_text(each.first, each.last));
+        if (master_of(layout, each).port == 0)
+            ranges.push_back(detail::cluster::range_text(each.first, each.last));
     }
     return ranges;
 }
@@ -83,8 +84,8 @@ struct NodeView {
     NodeView view{contact};
     try {
         const Reply reply = ask(node, servers.client.operation_timeout, {"CLUSTER", "SLOTS"});
-        const cluster::Answer answer = table_in(reply, contact.name());
-        if (const auto* trouble = std::get_if<cluster::Trouble>(&answer)) {
+        const detail::cluster::Answer answer = table_in(reply, contact.name());
+        if (const auto* trouble = std::get_if<detail::Trouble>(&answer)) {
             view.lacks_cluster_mode = reply.is(Reply::Kind::error) && trouble->code == Errc::misconfigured;
             view.knows_no_slots = reply.is(Reply::Kind::array) && reply.elements().empty();
             throw Error{trouble->code, trouble->why};

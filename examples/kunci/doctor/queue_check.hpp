@@ -47,7 +47,7 @@ namespace kunci::command {
 
 /// Returns the rights that the user lacks for the messages that wake a waiter.
 [[nodiscard]] inline std::string rights_missing_for_messages(ExaminedServer& examined, const Info& info) {
-    const std::string channel = std::string{scripts::channel_prefix} + "doctor";
+    const std::string channel = std::string{detail::scripts::channel_prefix} + "doctor";
     std::string missing;
     bool has_channel = info["redis_version"].starts_with("6.0.");  // that version has no rights to channels
     for (const auto& probe : Probes{{"publish", channel, "probe"}, {"subscribe", channel}}) {
@@ -58,12 +58,13 @@ namespace kunci::command {
             missing += " +" + std::string{probe.front()};
         }
     }
-    return has_channel ? missing : missing + " &" + std::string{scripts::channel_prefix} + '*';
+    return has_channel ? missing : missing + " &" + std::string{detail::scripts::channel_prefix} + '*';
 }
 
 /// Returns why the scripts of the queue cannot run, whatever the user's rights are.
 [[nodiscard]] inline std::optional<ScriptRefusal> refusal_of_queue(ExaminedServer& examined) {
-    if (auto refusal = refusal_of_texts(examined, {scripts::queue_up.text, scripts::hand_over.text}))
+    if (auto refusal =
+            refusal_of_texts(examined, {detail::scripts::queue_up.text, detail::scripts::hand_over.text}))
         return refusal;
     return refusal_of_commands(examined, commands_of_queue(examined.lock_key()));
 }

@@ -43,7 +43,7 @@ namespace kunci::command {
     for (const std::string& name : master_names(info)) {
         const Reply others = ask(std::vector<std::string_view>{"SENTINEL", "SENTINELS", name});
         urls += (urls.empty() ? "" : " or ") +
-                sentinel_url(url, whole_group(asked, sentinel::peers_in(others), servers), name);
+                sentinel_url(url, whole_group(asked, detail::sentinel::peers_in(others), servers), name);
     }
     return "write " + (urls.empty() ? sentinel_url(url, {asked}, "MASTER-NAME") : urls);
 }

@@ -33,11 +33,11 @@ class SentinelChecks {
     /// `servers` must outlive this. `views`: one for each address of `url`.
     SentinelChecks(RedisUrl url, const ServerOptions& servers, std::vector<SentinelView> views)
         : url_{std::move(url)}, servers_{servers}, views_{std::move(views)} {
-        std::vector<sentinel::Voice> voices;
+        std::vector<detail::sentinel::Voice> voices;
         for (const SentinelView& each : views_) {
             if (!each.error) voices.push_back({&each.report, each.role});
         }
-        const sentinel::Winner winner = sentinel::count_votes(voices);
+        const detail::sentinel::Winner winner = detail::sentinel::count_votes(voices);
         is_split_ = winner.report == nullptr && !voices.empty();
         if (winner.report == nullptr) return;
         agreeing_ = select(

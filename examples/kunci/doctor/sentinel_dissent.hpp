@@ -17,20 +17,22 @@ namespace kunci::command {
 
 /// Returns, for example, "10.0.0.1:26379: it names 10.0.0.7:6379 at epoch 3".
 [[nodiscard]] inline std::string claim_of(const SentinelView& view) {
-    const sentinel::Report& report = view.report;
+    const detail::sentinel::Report& report = view.report;
     return view.contact.text() + ": it names " + report.master.text() +
            (report.epoch ? " at epoch " + std::to_string(*report.epoch) : "") +
-           (view.role == sentinel::Role::replica ? ", which is a replica" : "");
+           (view.role == detail::sentinel::Role::replica ? ", which is a replica" : "");
 }
 
 /// Whether two sentinels belong to one installation. IDs decide if there are some, because addresses are reused.
-[[nodiscard]] inline bool is_same_group(const sentinel::Report& one, const sentinel::Report& other) {
-    const auto knows = [](const sentinel::Report& who, const sentinel::Report& whom) {
-        return !whom.id.empty() && std::ranges::count(who.peers, whom.id, &sentinel::Peer::id) > 0;
+[[nodiscard]] inline bool is_same_group(const detail::sentinel::Report& one,
+                                        const detail::sentinel::Report& other) {
+    const auto knows = [](const detail::sentinel::Report& who, const detail::sentinel::Report& whom) {
+        return !whom.id.empty() && std::ranges::count(who.peers, whom.id, &detail::sentinel::Peer::id) > 0;
     };
     if (knows(one, other) || knows(other, one)) return true;
     if (!one.id.empty() && !other.id.empty() && !one.peers.empty() && !other.peers.empty()) return false;
-    return sentinel::has_replica(one, other.master) || sentinel::has_replica(other, one.master);
+    return detail::sentinel::has_replica(one, other.master) ||
+           detail::sentinel::has_replica(other, one.master);
 }
 
 /// `majority`: the sentinels that name the master, the greatest epoch first. REQUIRES: it is not empty.
@@ -49,7 +51,7 @@ namespace kunci::command {
 
     if (is_ours && view.report.epoch < epoch)
         return finding(Grade::warn, ", and has missed a failover: kunci ignores it", if_it_lasts);
-    if (view.role == sentinel::Role::replica) {
+    if (view.role == detail::sentinel::Role::replica) {
         return finding(Grade::warn, ": kunci ignores it",
                        "if that lasts, give it the master with SENTINEL REMOVE and SENTINEL MONITOR");
     }

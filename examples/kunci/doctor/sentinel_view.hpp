@@ -23,14 +23,14 @@
 
 namespace kunci::command {
 
-using sentinel::field_in;
+using detail::field_in;
 
 /// Returns the hosts for a URL with `asked` and its `peers`.
 [[nodiscard]] inline std::vector<HostAndPort> whole_group(const HostAndPort& asked,
-                                                          const std::vector<sentinel::Peer>& peers,
+                                                          const std::vector<detail::sentinel::Peer>& peers,
                                                           const ServerOptions& servers) {
     std::vector<HostAndPort> all{asked};
-    for (const sentinel::Peer& each : peers) all.push_back(dialled(each.address, servers));
+    for (const detail::sentinel::Peer& each : peers) all.push_back(dialled(each.address, servers));
     return all;
 }
 
@@ -38,8 +38,8 @@ using sentinel::field_in;
 struct SentinelView {
     Contact contact;
     std::optional<Error> error = std::nullopt;  ///< Why it names no master. The rest counts only without it.
-    sentinel::Report report = {};
-    sentinel::Role role = sentinel::Role::not_asked;  ///< Of the server that it names.
+    detail::sentinel::Report report = {};
+    detail::sentinel::Role role = detail::sentinel::Role::not_asked;  ///< Of the server that it names.
     bool allows_events = true;
     Reply state = Reply::nil();     ///< To SENTINEL MASTER.
     Reply quorum = Reply::nil();    ///< To SENTINEL CKQUORUM.
@@ -68,9 +68,9 @@ class SentinelInterview {
             view_.id = ask({"SENTINEL", "MYID"});
             view_.replicas = ask({"SENTINEL", "REPLICAS", name_});
             view_.others = ask({"SENTINEL", "SENTINELS", name_});
-            view_.report.id = sentinel::id_in(view_.id);
-            view_.report.replicas = sentinel::replicas_in(view_.replicas);
-            view_.report.peers = sentinel::peers_in(view_.others);
+            view_.report.id = detail::sentinel::id_in(view_.id);
+            view_.report.replicas = detail::sentinel::replicas_in(view_.replicas);
+            view_.report.peers = detail::sentinel::peers_in(view_.others);
             view_.allows_events = allows_events();  // last: a subscribed connection takes no other commands
         } catch (const Error& error) {
             view_.error = error;
@@ -87,7 +87,7 @@ class SentinelInterview {
     void ask_for_master() {
         view_.state = ask({"SENTINEL", "MASTER", name_});
         if (is_error(view_.state, "NOPERM")) check(connection_, view_.state);
-        if (!sentinel::read_epoch(view_.state, view_.report))
+        if (!detail::sentinel::read_epoch(view_.state, view_.report))
             throw Error{Errc::bad_reply, "its config-epoch is no number"};
         // During a failover, this has the new address a second earlier than SENTINEL MASTER.
         const Reply address = ask({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", name_});
@@ -96,7 +96,7 @@ class SentinelInterview {
         if (address.text().starts_with("ERR unknown command"))
             throw Error{Errc::misconfigured, "it is not a sentinel"};
         check(connection_, address);
-        const auto master = sentinel::master_in(address);
+        const auto master = detail::sentinel::master_in(address);
         if (!master || !fits_in_url(*master))
             throw Error{Errc::bad_reply, "it gave no valid address for the master"};
         view_.report.master = *master;
@@ -125,18 +125,19 @@ class SentinelInterview {
 };
 
 /// Asks a server that a sentinel names what it is. One that does not tell passes for a master, as for a client.
-[[nodiscard]] inline sentinel::Role role_of(const HostAndPort& announced, const RedisUrl& url,
-                                            const ServerOptions& servers) try {
+[[nodiscard]] inline detail::sentinel::Role role_of(const HostAndPort& announced, const RedisUrl& url,
+                                                    const ServerOptions& servers) try {
     HiredisConnection server = connect_to_ask({announced}, url, servers);
     const TimeSpan timeout = servers.client.operation_timeout;
     const Reply reply = ask(server, timeout, {"ROLE"});
-    if (is_error(reply, "NOAUTH")) return sentinel::Role::silent;
+    if (is_error(reply, "NOAUTH")) return detail::sentinel::Role::silent;
     // Many accounts lack ROLE. From Redis 7.0 on, HELLO needs no right.
     const std::string role = reply.elements().empty() ? field_in(ask(server, timeout, {"HELLO"}), "role")
                                                       : reply.elements().front().text();
-    return role.empty() || role == "master" ? sentinel::Role::master : sentinel::Role::replica;
+    return role.empty() || role == "master" ? detail::sentinel::Role::master
+                                            : detail::sentinel::Role::replica;
 } catch (const Error&) {
-    return sentinel::Role::silent;
+    return detail::sentinel::Role::silent;
 }
 
 /// Asks all addresses of `url` at once, so that a dead one does not delay the others. If they name several

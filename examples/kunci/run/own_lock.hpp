@@ -51,7 +51,7 @@ inline void refuse_own_lock(const OuterRuns& outer, const RunOptions& options, S
     std::int64_t limit = options.lock.limit.value_or(options.lock.shared ? detail::no_limit : 1);
     std::int64_t taken = 0;
     for (const std::string& token : tokens_under(servers.key_prefix() + options.key, servers, haste)) {
-        if (std::ranges::count(outer.holders, scripts::holder_digest(token)) == 0) continue;
+        if (std::ranges::count(outer.holders, detail::scripts::holder_digest(token)) == 0) continue;
         ++taken;
         limit = std::min(limit, limit_in(token));
     }

@@ -68,7 +68,7 @@ Supervisor::Result Supervisor::run_command(const LockGuard& guard) {
     const auto end_of_lease = [&] { return std::min(guard.valid_until(), saturating_add(end_, grace_)); };
     TimePoint known_end = end_of_lease();
     watchdog_.extend(known_end);
-    watchdog_.set_holder(scripts::holder_digest(guard.token().token()));
+    watchdog_.set_holder(detail::scripts::holder_digest(guard.token().token()));
     // With --restart, Ctrl-C has to reach kunci. The command gets the terminal only when it reads from it.
     watchdog_.start(guard.fencing_token(),
                     !options_.restart && terminal_.is_of(::getpgrp()) && has_only_terminals());

@@ -62,9 +62,3 @@ void sort(auto& range, auto less) {
 }
 
 }  // namespace kunci::detail::algo
-
-// clang-format off
-namespace kunci::cluster { namespace algo = kunci::detail::algo; }
-namespace kunci::protocol { namespace algo = kunci::detail::algo; }
-namespace kunci::sentinel { namespace algo = kunci::detail::algo; }
-// clang-format on

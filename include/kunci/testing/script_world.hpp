@@ -23,6 +23,8 @@
 
 namespace kunci::testing::detail {
 
+namespace scripts = kunci::detail::scripts;
+
 /// Thrown when a script fails in a way that makes Redis abort it.
 struct ScriptError {
     std::string text;

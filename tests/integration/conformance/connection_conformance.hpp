@@ -31,6 +31,8 @@
 
 namespace kunci::test {
 
+namespace scripts = kunci::detail::scripts;
+
 template <typename Backend>
 class ConnectionConformance : public ::testing::Test {
   protected:

@@ -79,7 +79,7 @@ setmetatable(_G, {__index = refuse, __newindex = refuse})
     }
 
     static int sha1hex(lua_State* lua) {
-        lua_pushlstring(lua, scripts::sha1_hex(text_at(lua, 1)).data(), 40);
+        lua_pushlstring(lua, kunci::detail::scripts::sha1_hex(text_at(lua, 1)).data(), 40);
         return 1;
     }
 

@@ -14,6 +14,8 @@
 
 namespace kunci::test::interleaved {
 
+namespace scripts = kunci::detail::scripts;
+
 class InterleavedScript : public ::testing::Test {
   protected:
     using Words = DragonflyLua::Words;

@@ -34,7 +34,7 @@ namespace {
 using kunci::Reply;
 using kunci::testing::ModelRedis;
 using kunci::testing::WallTime;
-namespace scripts = kunci::scripts;
+namespace scripts = kunci::detail::scripts;
 
 using Arguments = std::vector<std::string>;
 

@@ -17,6 +17,8 @@
 
 namespace kunci::test::script_bench::named_keys {
 
+namespace scripts = kunci::detail::scripts;
+
 constexpr std::string_view rule_of_dragonfly = R"lua(
 local _VERSION = 'Lua 5.4'
 local real = redis
@@ -47,7 +49,7 @@ class NamedKeys : public ::testing::TestWithParam<bool> {
     std::int64_t queue_up() {
         const Reply reply =
             run(scripts::queue_up, queue_keys, {waiter_, "0", "60000", "60000", "60000", "tells", "0"});
-        return protocol::QueueReply::of(reply).value().outlook;
+        return kunci::detail::protocol::QueueReply::of(reply).value().outlook;
     }
 
     const RedisServer server_;
@@ -60,7 +62,7 @@ TEST_P(NamedKeys, waiter_is_promised_a_message_only_if_the_release_sends_one) {
     RawClient listener = server_.control();
     listener.command({"SUBSCRIBE", channels.front()});
     client_.command({"SET", lock_key, holder_, "PX", "60000"});
-    const bool is_promised = queue_up() == protocol::QueueReply::holder_notifies;
+    const bool is_promised = queue_up() == kunci::detail::protocol::QueueReply::holder_notifies;
     const bool is_sent = run(scripts::hand_over, {lock_key, mark_key}, {holder_}).integer() == 2;
     EXPECT_EQ(is_promised, is_sent);
     EXPECT_EQ(is_sent, !must_be_named());

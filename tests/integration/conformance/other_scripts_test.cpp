@@ -20,6 +20,7 @@
 
 namespace kunci::test::script_bench::other {
 
+namespace scripts = kunci::detail::scripts;
 using namespace std::chrono_literals;
 
 // ---- holders ----

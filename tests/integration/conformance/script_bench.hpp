@@ -31,6 +31,7 @@
 
 namespace kunci::test::script_bench {
 
+namespace scripts = kunci::detail::scripts;
 using Words = std::vector<std::string>;
 
 inline const std::string lock_key = "lock:k";

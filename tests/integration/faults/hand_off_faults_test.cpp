@@ -227,7 +227,7 @@ TEST_F(HandOffFaults, waiter_that_gives_up_passes_on_the_turn_that_it_has_not_he
 TEST_F(HandOffFaults, waiter_that_gives_up_while_its_claim_is_under_way_passes_on_the_lock) {
     Queued waiters{server_};
     waiters.add(client(first_link_));
-    server_.command({"SCRIPT", "LOAD", scripts::claim.text});
+    server_.command({"SCRIPT", "LOAD", kunci::detail::scripts::claim.text});
     // The message passes, and so does the claim, but not its reply.
     first_link_.hold(Way::to_server);
     const auto before = first_link_.bytes(Way::to_client);

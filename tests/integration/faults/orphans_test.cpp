@@ -22,6 +22,7 @@
 namespace kunci::test {
 namespace {
 
+namespace scripts = kunci::detail::scripts;
 using namespace std::chrono_literals;
 using Way = Relay::Way;
 

@@ -56,7 +56,8 @@ class SharedRedlock : public ::testing::Test {
     /// need one fast round trip: a try does not wait for their votes once that node has refused.
     void let_claims_overtake_releases(std::chrono::milliseconds round_trip) {
         forget_scripts(nodes_[link_of_queue()]);
-        for (std::size_t i = 0; i < 3; ++i) nodes_[i].command({"SCRIPT", "LOAD", scripts::shared_claim.text});
+        for (std::size_t i = 0; i < 3; ++i)
+            nodes_[i].command({"SCRIPT", "LOAD", kunci::detail::scripts::shared_claim.text});
         links_[link_of_queue()].delay(Relay::Way::to_client, round_trip, round_trip);
     }
 
@@ -157,7 +158,9 @@ TEST_F(SharedRedlock, turn_replaces_its_reservation_on_a_slow_node_that_lacks_th
     links_[link_of_queue()].delay(Relay::Way::to_client, 50ms, 50ms);
     ASSERT_TRUE(holder.release());
     ASSERT_TRUE(writer.gets_it());
-    const auto is_reserved = [&] { return node.cli({"GET", "lock:k"}).ends_with(scripts::waiter_suffix); };
+    const auto is_reserved = [&] {
+        return node.cli({"GET", "lock:k"}).ends_with(kunci::detail::scripts::waiter_suffix);
+    };
     ASSERT_TRUE(poll_until([&] { return !is_reserved(); }, in_the_end));
     EXPECT_EQ(node.cli({"EXISTS", "lock:k"}), "1")
         << repeat_if_stalled(100ms) << "the reservation has expired";

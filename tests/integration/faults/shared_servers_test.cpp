@@ -21,6 +21,7 @@
 
 namespace kunci::test::hand_off::servers {
 
+namespace scripts = kunci::detail::scripts;
 using kunci::test::unhurried;
 
 const std::string sharing_with_hand_off = rights_for_sharing + ' ' + rights_for_messages;

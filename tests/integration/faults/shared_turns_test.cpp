@@ -22,6 +22,8 @@
 
 namespace kunci::test::hand_off::turns {
 
+namespace scripts = kunci::detail::scripts;
+
 /// A connection with no more than the concept asks for.
 struct CannotSubscribe {
     Outcome execute(const Command& command, Deadline deadline) { return inner.execute(command, deadline); }

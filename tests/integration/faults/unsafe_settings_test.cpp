@@ -52,7 +52,7 @@ TEST_F(UnsafeSettings, need_both_a_memory_limit_and_an_evicting_policy) {
         auto locks = client(*server, observed_);
         hold(locks);
         const auto is_question = [](const std::vector<std::string>& words) {
-            return words.size() > 1 && words[1] == scripts::eviction_policy.text;
+            return words.size() > 1 && words[1] == kunci::detail::scripts::eviction_policy.text;
         };
         EXPECT_EQ(std::ranges::count_if(monitor.stop(), is_question), 1);
     }

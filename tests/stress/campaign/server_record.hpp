@@ -113,7 +113,7 @@ class RecordReader {
         if (auto* current = find(write[1])) current->end = End::overwritten;
         groups_.end(write[1], End::overwritten);
         reserved_.erase(write[1]);
-        if (write[2].ends_with(scripts::waiter_suffix)) return reserve(write[1]);
+        if (write[2].ends_with(kunci::detail::scripts::waiter_suffix)) return reserve(write[1]);
         current_[write[1]] = record_.tenures.size();
         const auto expiry = std::atoll(write[4].c_str());
         const std::string token{kunci::detail::without_label(write[2])};  // the workers log no label

@@ -25,6 +25,7 @@
 namespace kunci::fuzz {
 namespace {
 
+namespace protocol = kunci::detail::protocol;
 using namespace std::chrono_literals;
 using protocol::Lease;
 using protocol::LeaseTerms;
@@ -156,7 +157,7 @@ class Life {
     }
 
     void send(const protocol::Request& request) {
-        const bool asks_queue = scripts::queue_up.is_named_by(request.command[1]);
+        const bool asks_queue = kunci::detail::scripts::queue_up.is_named_by(request.command[1]);
         const Flight flight{request.node, request.id, request.verb, asks_queue, now_, request.deadline};
         require(std::ranges::count(flights_, flight.node, &Flight::node) == 0, "a node has one request");
         require(flight.deadline <= now_ + terms_.operation_timeout, "a request keeps the timeout");

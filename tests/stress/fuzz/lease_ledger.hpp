@@ -16,6 +16,8 @@
 
 namespace kunci::fuzz {
 
+namespace protocol = kunci::detail::protocol;
+
 /// A request that has no outcome yet.
 struct Flight {
     std::size_t node;

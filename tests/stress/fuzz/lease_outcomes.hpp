@@ -36,7 +36,7 @@ namespace kunci::fuzz {
 /// `is_other`: the second kind of yes. The key was ours already, or the release has handed over.
 /// `number`: the fencing token to report, or 0 for a claim without one.
 [[nodiscard]] inline Reply yes_to(const Flight& flight, bool is_other, std::int64_t number) {
-    using protocol::Verb;
+    using kunci::detail::protocol::Verb;
     constexpr std::int64_t time_of_day = 1'800'000'000'000'000;
     const std::int64_t ttl_before = is_other ? 5 : -2;
     if (flight.asks_queue) return integers({1, is_other ? 1 : 0, 0, 77, -2, 0, 0});
@@ -47,7 +47,7 @@ namespace kunci::fuzz {
 }
 
 [[nodiscard]] inline Reply no_to(const Flight& flight) {
-    using protocol::Verb;
+    using kunci::detail::protocol::Verb;
     if (flight.asks_queue) return integers({0, 1, 2, 77, 1000, 0, 7});
     if (flight.verb == Verb::set) return Reply::nil();
     if (flight.verb == Verb::claim) return integers({0, 1000, 7});

@@ -31,6 +31,7 @@
 namespace kunci::fuzz {
 namespace {
 
+namespace protocol = kunci::detail::protocol;
 using namespace std::chrono_literals;
 __extension__ using Wide = __int128;  // exact where the library must saturate
 using Limits = std::numeric_limits<std::int64_t>;
@@ -69,7 +70,8 @@ void check_companion(std::string_view key, std::string_view other_key) {
 }
 
 void check_release_command(std::string_view key, std::string_view token) {
-    const Command command = protocol::LockCommands{key, token}.hand_over(scripts::Form::digest);
+    const Command command =
+        protocol::LockCommands{key, token}.hand_over(kunci::detail::scripts::Form::digest);
     require(command.routing_key() == key && command[command.size() - 1] == token,
             "a command carries any bytes of key and token");
     require(slot_of(command[4]) == slot_of(key), "the mark of the waiters is in the slot of its lock");

@@ -31,6 +31,11 @@
 
 namespace kunci::fuzz {
 
+namespace sentinel = kunci::detail::sentinel;
+namespace scripts = kunci::detail::scripts;
+namespace protocol = kunci::detail::protocol;
+namespace cluster = kunci::detail::cluster;
+
 // The seeds and the dictionary have these three, too.
 inline constexpr std::string_view token = "0123456789abcdef0123456789abcdef";
 inline constexpr std::string_view password = "s3cret";

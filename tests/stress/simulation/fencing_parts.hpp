@@ -25,6 +25,8 @@
 
 namespace kunci::test {
 
+namespace protocol = kunci::detail::protocol;
+
 inline constexpr std::size_t search_nodes = 3;
 
 /// All commands that the leases have sent, by number from 1.
@@ -148,7 +150,7 @@ class NodeScript {
         constexpr testing::WallTime now = std::chrono::milliseconds{500};
         testing::ModelRedis redis;
         const auto ask = [&](std::vector<std::string_view> arguments) { redis.execute(arguments, now); };
-        ask({"SCRIPT", "LOAD", scripts::fenced_claim.text});
+        ask({"SCRIPT", "LOAD", kunci::detail::scripts::fenced_claim.text});
         if (owner != Owner::nobody)
             ask({"SET", command[3], owner == Owner::who_asks ? command[5] : std::string_view{"another"}});
         if (last != 0) ask({"SET", command[4], std::to_string(last)});

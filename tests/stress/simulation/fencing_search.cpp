@@ -44,7 +44,7 @@ schedule.
 constexpr std::size_t most_clients = 3;
 constexpr std::size_t most_tries = 2;  // of one client
 constexpr std::size_t most_tenures = most_clients * most_tries;
-constexpr std::size_t quorum = protocol::quorum_of(search_nodes);
+constexpr std::size_t quorum = kunci::detail::protocol::quorum_of(search_nodes);
 
 enum class Scheme { right, largest, written_back, raised_anywhere, released_with };
 

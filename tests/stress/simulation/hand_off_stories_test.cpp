@@ -429,10 +429,11 @@ TEST_CASE("a holder that knows nothing of the queue delays the waiters no more t
     for (Duration end = 1s; end < 1050ms; end += 7ms) {
         Stage stage;
         SimulatedServer& server = stage.world.server(0);
-        server.command({"SCRIPT", "LOAD", scripts::claim.text});
+        server.command({"SCRIPT", "LOAD", kunci::detail::scripts::claim.text});
         server.command({"SET", "lock:k", "foreign"});
         stage.world.at(end, [&] {
-            if (is_older_kunci) server.command({"EVAL", scripts::release.text, "1", "lock:k", "foreign"});
+            if (is_older_kunci)
+                server.command({"EVAL", kunci::detail::scripts::release.text, "1", "lock:k", "foreign"});
             if (!is_older_kunci) server.command({"DEL", "lock:k"});
         });
         for (std::size_t i = 1; i < 4; ++i)

@@ -16,6 +16,8 @@
 
 namespace kunci::test {
 
+namespace scripts = kunci::detail::scripts;
+
 /// Each holder adds 1 to a value in a fenced store, under random faults. Some are paused between their read
 /// and their write. The clients' clocks are up to an hour from those of the servers. The rule:
 /// - "lost_update": in the end, the value counts every write that the store has accepted.

@@ -131,7 +131,7 @@ class Sharers : Workload {
         if (server.command({"SET", key, "foreign", "NX", "EX", "30"}).text() != "OK") return false;
         note_served(guest, asked);
         simulation_.client(guest).sleep(interval);
-        server.command({"EVAL", scripts::release.text, "1", key, "foreign"});
+        server.command({"EVAL", kunci::detail::scripts::release.text, "1", key, "foreign"});
         return true;
     }
 

@@ -114,7 +114,7 @@ class Unequal : Workload {
         testing::SimulatedServer& server = simulation_.server(0);
         if (server.command({"SET", key, "foreign", "NX", "EX", "30"}).text() != "OK") return false;
         work(guest);
-        server.command({"EVAL", scripts::release.text, "1", key, "foreign"});
+        server.command({"EVAL", kunci::detail::scripts::release.text, "1", key, "foreign"});
         return true;
     }
 

@@ -16,6 +16,7 @@
 
 namespace kunci::test::holders_query {
 
+namespace protocol = kunci::detail::protocol;
 using namespace std::chrono_literals;
 using List = std::vector<LockHolder>;
 

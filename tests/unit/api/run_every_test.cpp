@@ -30,8 +30,8 @@ constexpr const char* record = "lock:job@kunci-next-run";
 /// Refuses `holders()`, as a server without scripts does.
 struct WithoutHolders {
     Outcome execute(const Command& command, Deadline deadline) {
-        if (command.size() > 1 &&
-            (command[1] == scripts::holders.sha1 || command[1] == scripts::holders.text))
+        if (command.size() > 1 && (command[1] == kunci::detail::scripts::holders.sha1 ||
+                                   command[1] == kunci::detail::scripts::holders.text))
             return Reply::error("ERR unknown command");
         return inner.execute(command, deadline);
     }

@@ -16,6 +16,7 @@
 namespace kunci::test {
 namespace {
 
+namespace protocol = kunci::detail::protocol;
 using namespace std::chrono_literals;
 
 std::string words_in(const std::exception_ptr& thrown) {
@@ -206,7 +207,7 @@ TEST(LockLoop, sends_no_follow_ups_for_a_refused_try_of_a_redlock_whose_last_rep
     ASSERT_TRUE(bench.lock("warm-up", {.auto_refresh = false}));
     for (const auto& each : bench.nodes.servers) {
         each.command({"SET", "lock:k", "stranger"});
-        each.command({"SCRIPT", "LOAD", scripts::release.text});
+        each.command({"SCRIPT", "LOAD", kunci::detail::scripts::release.text});
     }
     bench.nodes.sent = 0;
     bench.nodes.hanging = {2};

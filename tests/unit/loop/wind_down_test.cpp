@@ -17,6 +17,7 @@
 
 namespace kunci::test::wind_down {
 
+namespace protocol = kunci::detail::protocol;
 using namespace std::chrono_literals;
 
 constexpr Duration timeout = 1s;

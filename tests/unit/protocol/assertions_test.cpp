@@ -13,7 +13,7 @@
 #include <string_view>
 #include <utility>
 
-namespace kunci::protocol::assertions_test {
+namespace kunci::detail::protocol::assertions_test {
 
 using namespace std::chrono_literals;
 using test::LeaseScript;
@@ -104,4 +104,4 @@ TEST_F(AssertionsDeathTest, a_release_queue_of_a_redlock_takes_no_lease_of_one_s
                  failure_in("release_queue.hpp", "lease.terms().nodes == nodes_"));
 }
 
-}  // namespace kunci::protocol::assertions_test
+}  // namespace kunci::detail::protocol::assertions_test

@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol::shared_lease_test {
+namespace kunci::detail::protocol::shared_lease_test {
 
 using namespace std::chrono_literals;
 using kunci::detail::no_limit;
@@ -201,4 +201,4 @@ TEST(SharedTerms, use_the_queue_without_messages_if_the_client_does_not_hand_off
     EXPECT_FALSE(client.hand_off("token"));
 }
 
-}  // namespace kunci::protocol::shared_lease_test
+}  // namespace kunci::detail::protocol::shared_lease_test

@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol::shortcuts_test {
+namespace kunci::detail::protocol::shortcuts_test {
 namespace {
 
 using namespace std::chrono_literals;
@@ -301,4 +301,4 @@ TEST_F(PlainReleaseOfTenure, does_not_fit_while_a_refresh_is_in_flight_or_the_lo
 }
 
 }  // namespace
-}  // namespace kunci::protocol::shortcuts_test
+}  // namespace kunci::detail::protocol::shortcuts_test

@@ -13,11 +13,11 @@ namespace {
 
 using namespace std::chrono_literals;
 using kunci::TimePoint;
-using kunci::protocol::LeaseRelease;
-using kunci::protocol::LeaseTerms;
-using kunci::protocol::Request;
-using kunci::protocol::Tenure;
-using kunci::protocol::Verb;
+using kunci::detail::protocol::LeaseRelease;
+using kunci::detail::protocol::LeaseTerms;
+using kunci::detail::protocol::Request;
+using kunci::detail::protocol::Tenure;
+using kunci::detail::protocol::Verb;
 using kunci::test::LeaseScript;
 using kunci::test::line_of;
 
@@ -37,7 +37,7 @@ class TenureTest : public testing::Test {
         return tenure_.next_request(now_).value();
     }
 
-    const kunci::protocol::Verdict* answer(const Request& request, const kunci::Outcome& outcome) {
+    const kunci::detail::protocol::Verdict* answer(const Request& request, const kunci::Outcome& outcome) {
         return tenure_.on_outcome(request.node, request.id, outcome, now_);
     }
 
@@ -64,7 +64,7 @@ TEST_F(TenureTest, is_refreshed_as_long_as_it_is_held) {
     EXPECT_EQ(refresh.verb, Verb::refresh);
     const auto* verdict = answer(refresh, LeaseScript::integer(6000));
     ASSERT_NE(verdict, nullptr);
-    EXPECT_EQ(verdict->answer, kunci::protocol::Verdict::Answer::yes);
+    EXPECT_EQ(verdict->answer, kunci::detail::protocol::Verdict::Answer::yes);
     EXPECT_TRUE(tenure_.held(now_));
     EXPECT_FALSE(tenure_.take_loss());
     EXPECT_FALSE(tenure_.has_remains());
@@ -91,7 +91,8 @@ TEST_F(TenureTest, goes_on_from_its_compact_form_as_before) {
         EXPECT_EQ(line_of(refresh.command).substr(0, 8), "EVALSHA ");
         EXPECT_TRUE(line_of(refresh.command).ends_with(" lock:k token 9000"));
         EXPECT_FALSE(tenure_.next_request(now_)) << "one at a time";
-        EXPECT_EQ(answer(refresh, LeaseScript::integer(6000))->answer, kunci::protocol::Verdict::Answer::yes);
+        EXPECT_EQ(answer(refresh, LeaseScript::integer(6000))->answer,
+                  kunci::detail::protocol::Verdict::Answer::yes);
         tenure_.compact();
         EXPECT_EQ(tenure_.valid_until(), now_ + terms.validity());
         ++refreshes;

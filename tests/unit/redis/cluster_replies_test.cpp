@@ -18,6 +18,8 @@
 namespace kunci::test {
 namespace {
 
+namespace cluster = kunci::detail::cluster;
+
 Reply announced(Reply host, std::int64_t port) {
     return Reply::array({std::move(host), Reply::integer(port), Reply::string("id" + std::to_string(port))});
 }
@@ -74,7 +76,7 @@ TEST(SlotRanges, have_the_asked_host_where_none_is_announced) {
 
 TEST(SlotRanges, are_refused_with_a_reason) {
     const auto code_of = [](const Reply& reply) {
-        return std::get<cluster::Trouble>(cluster::answer_in(reply, "h")).code;
+        return std::get<kunci::detail::Trouble>(cluster::answer_in(reply, "h")).code;
     };
     const Reply node = announced(Reply::string("a"), 1);
     EXPECT_EQ(code_of(Reply::error("ERR This instance has cluster support disabled")), Errc::misconfigured);
@@ -98,7 +100,7 @@ TEST(SlotRanges, keep_a_master_without_an_address_unless_none_has_one) {
     const auto layout = std::get<cluster::Layout>(cluster::answer_in(Reply::array({unknown, sound}), "h"));
     EXPECT_FALSE(layout.find("id1")->node.has_address());
     EXPECT_TRUE(layout.find("id2")->node.has_address());
-    const auto trouble = std::get<cluster::Trouble>(cluster::answer_in(Reply::array({unknown}), "h"));
+    const auto trouble = std::get<kunci::detail::Trouble>(cluster::answer_in(Reply::array({unknown}), "h"));
     EXPECT_NE(trouble.why.find("cluster-announce-hostname"), std::string::npos) << trouble.why;
 }
 
@@ -115,9 +117,9 @@ TEST(SlotRanges, may_have_each_slot_apart_and_a_limited_number_of_nodes) {
     cluster::SlotTable table;
     EXPECT_TRUE(table.replace(std::get<cluster::Layout>(answer_with(2000, 6000)), {}).empty());
     EXPECT_EQ(table.masters().size(), 2000U);
-    EXPECT_EQ(std::get<cluster::Trouble>(answer_with(2001, 1)).why,
+    EXPECT_EQ(std::get<kunci::detail::Trouble>(answer_with(2001, 1)).why,
               "its table has more than 2000 masters or 8000 nodes");
-    EXPECT_EQ(std::get<cluster::Trouble>(answer_with(2000, 6001)).code, Errc::misconfigured);
+    EXPECT_EQ(std::get<kunci::detail::Trouble>(answer_with(2000, 6001)).code, Errc::misconfigured);
 }
 
 TEST(ClusterReplies, damaged_at_random_give_only_usable_addresses_and_slots) {

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::sentinel {
+namespace kunci::detail::sentinel {
 namespace {
 
 using namespace std::chrono_literals;
@@ -576,4 +576,4 @@ TEST_F(AddressOfMaster, changes_at_once_in_a_failover_whichever_sentinel_leads_i
 }
 
 }  // namespace
-}  // namespace kunci::sentinel
+}  // namespace kunci::detail::sentinel

@@ -10,7 +10,7 @@
 #include <variant>
 #include <vector>
 
-namespace kunci::sentinel {
+namespace kunci::detail::sentinel {
 namespace {
 
 class QueryToSentinel : public ::testing::Test {
@@ -166,4 +166,4 @@ TEST_F(QueryToSentinel, reports_no_other_master_whatever_comes_in_whatever_order
 }
 
 }  // namespace
-}  // namespace kunci::sentinel
+}  // namespace kunci::detail::sentinel

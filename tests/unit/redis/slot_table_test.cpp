@@ -11,6 +11,7 @@
 namespace kunci::test {
 namespace {
 
+namespace cluster = kunci::detail::cluster;
 using namespace std::chrono_literals;
 using cluster::Place;
 using cluster::SlotRange;

@@ -16,8 +16,9 @@
 namespace kunci::test {
 namespace {
 
+namespace cluster = kunci::detail::cluster;
 using namespace std::chrono_literals;
-using cluster::Trouble;
+using kunci::detail::Trouble;
 
 class TableSearchTest : public ::testing::Test {
   protected:
@@ -158,7 +159,7 @@ TEST_F(TableSearchTest, finds_the_address_of_a_name_that_leads_to_its_cluster_wh
         model.search.note_hosts(
             {.count = 1, .contacts = {{{"x", 1}, "name"}, {{"A", 1}, "name"}, {{"B", 1}, "name"}}});
         const auto way = [&] {
-            const cluster::Contact* found = model.search.order().way_to("name");
+            const kunci::detail::Contact* found = model.search.order().way_to("name");
             return found != nullptr ? found->address.host : "any";
         };
         let("A", layout_of("Aa Bb"));

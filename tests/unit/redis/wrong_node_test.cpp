@@ -16,6 +16,7 @@
 namespace kunci::test {
 namespace {
 
+namespace cluster = kunci::detail::cluster;
 using namespace std::chrono_literals;
 
 enum class Flaw { dead, hung, stale, foreign, half_set_up, misannouncing, lying };
@@ -82,9 +83,9 @@ class History {
     }
 
     [[nodiscard]] std::optional<cluster::Answer> answer_of(char node, TimePoint now) {
-        if (node == 'Z') return cluster::Trouble{};
+        if (node == 'Z') return kunci::detail::Trouble{};
         if (node != wrong_) return state_at(now).layout;
-        if (flaw_ == Flaw::dead) return cluster::Trouble{};
+        if (flaw_ == Flaw::dead) return kunci::detail::Trouble{};
         if (flaw_ == Flaw::hung) return std::nullopt;
         if (flaw_ == Flaw::stale) return states_.front().layout;
         if (flaw_ == Flaw::foreign) return layout_of("X Y Z");

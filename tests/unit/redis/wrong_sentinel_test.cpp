@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-namespace kunci::sentinel {
+namespace kunci::detail::sentinel {
 namespace {
 
 using namespace std::chrono_literals;
@@ -165,4 +165,4 @@ TEST(OneWrongSentinel, that_lies_parts_two_clients_only_until_the_others_have_ou
 }
 
 }  // namespace
-}  // namespace kunci::sentinel
+}  // namespace kunci::detail::sentinel

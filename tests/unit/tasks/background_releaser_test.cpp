@@ -22,8 +22,8 @@ namespace {
 using namespace std::chrono_literals;
 using kunci::TimePoint;
 using kunci::detail::SingleNode;
-using kunci::protocol::HolderIs;
-using kunci::protocol::Lease;
+using kunci::detail::protocol::HolderIs;
+using kunci::detail::protocol::Lease;
 using kunci::test::sleeps;
 using BackgroundReleaser = kunci::detail::threads::TaskThread<kunci::detail::tasks::BackgroundReleaser>;
 
@@ -157,7 +157,7 @@ TEST_F(BackgroundReleaserTest, names_a_key_until_its_release_is_answered_and_the
 }
 
 TEST_F(BackgroundReleaserTest, looks_after_a_tenure_once_however_often_it_is_handed_in) {
-    server_.command({"SCRIPT", "LOAD", kunci::scripts::release.text});
+    server_.command({"SCRIPT", "LOAD", kunci::detail::scripts::release.text});
     const auto before = server_.command_count();
     {
         BackgroundReleaser releaser{transport_, clock_, lines_, 1U, 1s};

@@ -32,7 +32,8 @@ class Orphans : public ::testing::Test {
     static constexpr Duration ttl = 30s;
 
     Orphans() {
-        for (const auto& script : {kunci::scripts::claim, kunci::scripts::refresh, kunci::scripts::release}) {
+        for (const auto& script : {kunci::detail::scripts::claim, kunci::detail::scripts::refresh,
+                                   kunci::detail::scripts::release}) {
             bench_.server.command({"SCRIPT", "LOAD", script.text});
         }
     }

@@ -45,7 +45,8 @@ using kunci::testing::ManualClock;
 
 [[nodiscard]] bool is_refresh(const Command& command) {
     if (command.size() < 2) return false;
-    return command[1] == kunci::scripts::refresh.sha1 || command[1] == kunci::scripts::refresh.text;
+    return command[1] == kunci::detail::scripts::refresh.sha1 ||
+           command[1] == kunci::detail::scripts::refresh.text;
 }
 
 /// What became of commands that were submitted over a `SlowLink`.
@@ -258,7 +259,9 @@ TEST_F(RefresherTest, lets_no_release_overtake_a_refresh_that_hangs_before_it_is
     while (thread == 0 || !kunci::test::sleeps(thread)) std::this_thread::yield();
     traffic_.let_go();
     releasing.join();
-    const auto is_the_refresh = [](const auto& each) { return each.at(1) == kunci::scripts::refresh.sha1; };
+    const auto is_the_refresh = [](const auto& each) {
+        return each.at(1) == kunci::detail::scripts::refresh.sha1;
+    };
     while (std::ranges::none_of(server_.commands(), is_the_refresh)) std::this_thread::yield();
     EXPECT_EQ(server_.command_count(), sent_at_return) << "a command was sent after release() had returned";
 }

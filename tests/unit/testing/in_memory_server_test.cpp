@@ -28,7 +28,7 @@ using kunci::testing::InMemoryConnection;
 using kunci::testing::InMemoryServer;
 using kunci::testing::ManualClock;
 using kunci::testing::ModelRedis;
-namespace scripts = kunci::scripts;
+namespace scripts = kunci::detail::scripts;
 
 const Reply ok = Reply::status("OK");
 

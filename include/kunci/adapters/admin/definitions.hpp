@@ -60,7 +60,7 @@ KUNCI_ADMIN_INLINE BreakResult LockAdmin::run_break(std::string_view key,
     using detail::admin::Breaker;
     detail::admin::Break wanted{std::string{key}, tenure};
     Breaker{state_->servers, options, Breaker::Scope::single}.run({&wanted, 1});
-    if (!wanted.errors.empty()) protocol::raise(wanted.failure(state_->servers));
+    if (!wanted.errors.empty()) detail::protocol::raise(wanted.failure(state_->servers));
     return wanted.result;
 }
 
@@ -75,7 +75,7 @@ KUNCI_ADMIN_INLINE std::vector<BreakReport> LockAdmin::break_locks(const std::ve
         if (each.errors.empty()) {
             reports.push_back({.key = each.key, .result = each.result});
         } else {
-            const protocol::Failure failure = each.failure(state_->servers);
+            const detail::protocol::Failure failure = each.failure(state_->servers);
             reports.push_back({.key = each.key, .error = Error{failure.code, failure.what}});
         }
     }

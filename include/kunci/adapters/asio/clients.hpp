@@ -19,7 +19,7 @@
 
 namespace kunci {
 
-namespace asio_detail {
+namespace detail::asio {
 
 template <typename Net, EventLoopConnection C>
 [[nodiscard]] typename AsioClient<Net>::Handle make_client(const typename Net::Executor& executor,
@@ -43,7 +43,7 @@ template <typename C>
     return all;
 }
 
-}  // namespace asio_detail
+}  // namespace detail::asio
 
 /// A lock client for one Redis server, on an Asio executor. Its name in a program is `AsyncDistributedLock`. Its
 /// functions are those of `BasicAsyncLockOperations`.
@@ -67,8 +67,8 @@ class BasicAsyncDistributedLock : public BasicAsyncLockOperations<Net> {
     template <EventLoopConnection C>
     BasicAsyncDistributedLock(const typename Net::Executor& executor, C connection,
                               ClientOptions options = ClientOptions())
-        : BasicAsyncLockOperations<Net>{asio_detail::make_client<Net>(
-              executor, asio_detail::only(std::move(connection)), false, std::move(options))} {}
+        : BasicAsyncLockOperations<Net>{detail::asio::make_client<Net>(
+              executor, detail::asio::only(std::move(connection)), false, std::move(options))} {}
 
     /// Creates a client for the server at `url`. Include hiredis.hpp for this. Sends nothing to the server. Throws
     /// `std::invalid_argument` if the URL or an option is invalid.
@@ -83,7 +83,7 @@ class BasicAsyncDistributedLock : public BasicAsyncLockOperations<Net> {
     template <std::same_as<HiredisOptions> Options = HiredisOptions>
     BasicAsyncDistributedLock(const typename Net::Executor& executor, detail::OneUrl&& url,
                               const Options& connection, ClientOptions options = ClientOptions())
-        : BasicAsyncLockOperations<Net>{asio_detail::make_client<Net>(
+        : BasicAsyncLockOperations<Net>{detail::asio::make_client<Net>(
               executor, detail::connections_from({url.text}, connection), false, std::move(options))} {}
 
     /// \private
@@ -106,7 +106,7 @@ class BasicAsyncRedlock : public BasicAsyncLockOperations<Net> {
     BasicAsyncRedlock(const typename Net::Executor& executor, std::vector<C> servers,
                       ClientOptions options = ClientOptions())
         : BasicAsyncLockOperations<Net>{
-              asio_detail::make_client<Net>(executor, std::move(servers), true, std::move(options))} {}
+              detail::asio::make_client<Net>(executor, std::move(servers), true, std::move(options))} {}
 
     /// Creates a client for the servers at `urls`: a vector, a braced list, or a text with several URLs. Include
     /// hiredis.hpp for this. Sends nothing. Throws `std::invalid_argument` if a URL or an option is invalid, or unless
@@ -130,7 +130,7 @@ class BasicAsyncRedlock : public BasicAsyncLockOperations<Net> {
                                             detail::AnyOptions, detail::AnyOptions = {});
 };
 
-namespace asio_detail {
+namespace detail::asio {
 
 template <typename Net, EventLoopConnection C>
 [[nodiscard]] std::unique_ptr<BasicAsyncLockOperations<Net>> make_lock_client(
@@ -141,6 +141,6 @@ template <typename Net, EventLoopConnection C>
     return std::make_unique<BasicAsyncRedlock<Net>>(executor, std::move(servers), std::move(options));
 }
 
-}  // namespace asio_detail
+}  // namespace detail::asio
 
 }  // namespace kunci

@@ -81,16 +81,16 @@ class BasicAsyncLockGuard {
     /// one.
     ///
     /// Handler: `void(std::error_code, bool was_held)`.
-    template <typename Token = asio_detail::Throwing>
+    template <typename Token = detail::asio::Throwing>
     auto release(Token&& token = {}) {
-        return asio_detail::launch<Net>(client_, asio_detail::ReleaseGuard{tenure_},
-                                        std::forward<Token>(token));
+        return detail::asio::launch<Net>(client_, detail::asio::ReleaseGuard{tenure_},
+                                         std::forward<Token>(token));
     }
 
   private:
-    friend asio_detail::GuardAccess;
+    friend detail::asio::GuardAccess;
 
-    using Handle = typename asio_detail::AsioClient<Net>::Handle;
+    using Handle = typename detail::asio::AsioClient<Net>::Handle;
     using Tenure = detail::AsyncTenure;
 
     BasicAsyncLockGuard(Handle client, std::shared_ptr<Tenure> tenure)

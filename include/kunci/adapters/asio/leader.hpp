@@ -13,7 +13,7 @@
 #include <tuple>
 #include <utility>
 
-namespace kunci::asio_detail {
+namespace kunci::detail::asio {
 
 /// Makes the result of one term of a leader: an exception, and whether another term follows. It asks the scope and not
 /// the exception, which may be about another lock that the work has taken.
@@ -42,4 +42,4 @@ template <typename Net, typename Work>
     }
 }
 
-}  // namespace kunci::asio_detail
+}  // namespace kunci::detail::asio

@@ -46,7 +46,7 @@ namespace kunci {
 /// operation, operations fail with `Errc::misconfigured`.
 template <typename Net>
 class BasicAsyncLockOperations {
-    using Throwing = asio_detail::Throwing;
+    using Throwing = detail::asio::Throwing;
 
   public:
     /// The type of the executor, Asio's `any_io_executor`.
@@ -93,8 +93,8 @@ class BasicAsyncLockOperations {
     template <typename Work, typename Token = Throwing>
     auto try_with_lock(std::string_view key, const AsyncLockOptions& options, Work&& work,
                        Token&& token = {}) {
-        return asio_detail::launch_optional_scope<Net>(client_, checked(key, options, {.may_be_held = true}),
-                                                       std::forward<Work>(work), std::forward<Token>(token));
+        return detail::asio::launch_optional_scope<Net>(client_, checked(key, options, {.may_be_held = true}),
+                                                        std::forward<Work>(work), std::forward<Token>(token));
     }
 
     // ---- with a guard: where no scope fits ------------------------------------------------------------
@@ -106,8 +106,8 @@ class BasicAsyncLockOperations {
     /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, AsyncLockGuard)`.
     template <typename Token = Throwing>
     auto lock(std::string_view key, const AsyncLockOptions& options = {}, Token&& token = {}) {
-        using Value = std::conditional_t<asio_detail::sets_error_code<Token>, std::optional<Guard>, Guard>;
-        return launch(asio_detail::AcquireGuard<Guard, Value>{checked(key, options, {})},
+        using Value = std::conditional_t<detail::asio::sets_error_code<Token>, std::optional<Guard>, Guard>;
+        return launch(detail::asio::AcquireGuard<Guard, Value>{checked(key, options, {})},
                       std::forward<Token>(token));
     }
 
@@ -117,8 +117,8 @@ class BasicAsyncLockOperations {
     /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, std::optional<AsyncLockGuard>)`.
     template <typename Token = Throwing>
     auto try_lock(std::string_view key, const AsyncLockOptions& options = {}, Token&& token = {}) {
-        return launch(asio_detail::AcquireGuard<Guard, std::optional<Guard>>{checked(key, options,
-                                                                                     {.may_be_held = true})},
+        return launch(detail::asio::AcquireGuard<Guard, std::optional<Guard>>{checked(key, options,
+                                                                                      {.may_be_held = true})},
                       std::forward<Token>(token));
     }
 
@@ -144,8 +144,9 @@ class BasicAsyncLockOperations {
     template <typename Work, typename Token = Throwing>
     auto try_with_lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options, Work&& work,
                            Token&& token = {}) {
-        return asio_detail::launch_optional_scope<Net>(client_, checked(keys, options, {.may_be_held = true}),
-                                                       std::forward<Work>(work), std::forward<Token>(token));
+        return detail::asio::launch_optional_scope<Net>(client_,
+                                                        checked(keys, options, {.may_be_held = true}),
+                                                        std::forward<Work>(work), std::forward<Token>(token));
     }
 
     /// Acquires all of `keys` or none. After a failure, the guard holds nothing. With a `std::error_code&`, the result
@@ -158,7 +159,7 @@ class BasicAsyncLockOperations {
     auto lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options = {},
                   Token&& token = {}) {
         using Value =
-            std::conditional_t<asio_detail::sets_error_code<Token>, std::optional<MultiGuard>, MultiGuard>;
+            std::conditional_t<detail::asio::sets_error_code<Token>, std::optional<MultiGuard>, MultiGuard>;
         return launch(AcquireAll<Value>{checked(keys, options, {})}, std::forward<Token>(token));
     }
 
@@ -190,17 +191,17 @@ class BasicAsyncLockOperations {
     /// work throws after a loss or after `shutdown()` is dropped, so catch inside it what you must know of.
     template <typename Work>
     [[nodiscard]] auto run_as_leader(std::string_view key, AsyncLockOptions options, Work&& work) {
-        constexpr bool is_called = asio_detail::LooksAwaitable<std::decay_t<Work>> &&
-                                   !asio_detail::makes_awaitables<std::decay_t<Work>, Guard>;
+        constexpr bool is_called = detail::asio::LooksAwaitable<std::decay_t<Work>> &&
+                                   !detail::asio::makes_awaitables<std::decay_t<Work>, Guard>;
         static_assert(
             !is_called,
             "kunci: a leader's work runs once for each term, so pass the function and do not call it");
-        asio_detail::reject_work_destroyed_twice<Net, asio_detail::AcquireArguments, Work>();
+        detail::asio::reject_work_destroyed_twice<Net, detail::asio::AcquireArguments, Work>();
         options.wait_timeout = TimeSpan::max();
         if constexpr (is_called) {
             return std::forward<Work>(work);  // so that no further error follows
         } else {
-            return asio_detail::run_terms<Net>(client_, checked(key, options, {}), std::forward<Work>(work));
+            return detail::asio::run_terms<Net>(client_, checked(key, options, {}), std::forward<Work>(work));
         }
     }
 
@@ -213,9 +214,9 @@ class BasicAsyncLockOperations {
     /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, std::optional<LockToken>)`.
     template <typename Token = Throwing>
     auto acquire(std::string_view key, const AsyncLockOptions& options = {}, Token&& token = {}) {
-        asio_detail::AcquireToken operation{checked(key, options, {.token = true})};
-        if constexpr (asio_detail::throws<Token>) {
-            return asio_detail::unwrap<Net, LockToken>(launch(std::move(operation), token));
+        detail::asio::AcquireToken operation{checked(key, options, {.token = true})};
+        if constexpr (detail::asio::throws<Token>) {
+            return detail::asio::unwrap<Net, LockToken>(launch(std::move(operation), token));
         } else {
             return launch(std::move(operation), std::forward<Token>(token));
         }
@@ -227,7 +228,7 @@ class BasicAsyncLockOperations {
     /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, std::optional<LockToken>)`.
     template <typename Token = Throwing>
     auto try_acquire(std::string_view key, const AsyncLockOptions& options = {}, Token&& token = {}) {
-        return launch(asio_detail::AcquireToken{checked(key, options, {.token = true, .may_be_held = true})},
+        return launch(detail::asio::AcquireToken{checked(key, options, {.token = true, .may_be_held = true})},
                       std::forward<Token>(token));
     }
 
@@ -237,14 +238,14 @@ class BasicAsyncLockOperations {
     /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, bool was_held)`.
     template <typename Token = Throwing>
     auto release(LockToken& tenure, Token&& token = {}) {
-        return launch(asio_detail::UseToken{tenure, std::nullopt}, std::forward<Token>(token));
+        return launch(detail::asio::UseToken{tenure, std::nullopt}, std::forward<Token>(token));
     }
     /// Releases the lock of a const token, which is copied. The result says whether the lock was held until now.
     ///
     /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, bool was_held)`.
     template <typename Token = Throwing>
     auto release(const LockToken& tenure, Token&& token = {}) {
-        return launch(asio_detail::UseToken{tenure, std::nullopt}, std::forward<Token>(token));
+        return launch(detail::asio::UseToken{tenure, std::nullopt}, std::forward<Token>(token));
     }
 
     /// Extends the lock to `ttl`. The result says whether the lock is still held. The operation writes the new lease
@@ -254,7 +255,7 @@ class BasicAsyncLockOperations {
     template <typename Token = Throwing>
     auto refresh(LockToken& tenure, TimeSpan ttl, Token&& token = {}) {
         client_->engine().validate(ttl);
-        return launch(asio_detail::UseToken{tenure, ttl}, std::forward<Token>(token));
+        return launch(detail::asio::UseToken{tenure, ttl}, std::forward<Token>(token));
     }
     /// Extends the lock to `ttl`, but does not update the const token. The result says whether the server still had the
     /// lock.
@@ -263,7 +264,7 @@ class BasicAsyncLockOperations {
     template <typename Token = Throwing>
     auto refresh(const LockToken& tenure, TimeSpan ttl, Token&& token = {}) {
         client_->engine().validate(ttl);
-        return launch(asio_detail::UseToken{tenure, ttl}, std::forward<Token>(token));
+        return launch(detail::asio::UseToken{tenure, ttl}, std::forward<Token>(token));
     }
 
     // ---- without taking a lock ------------------------------------------------------------------------
@@ -275,9 +276,9 @@ class BasicAsyncLockOperations {
     /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, std::optional<LockHolders>)`.
     template <typename Token = Throwing>
     auto holders(std::string_view key, Token&& token = {}) {
-        asio_detail::ReadHolders operation = asio_detail::checked_read_of_holders(client_->engine(), key);
-        if constexpr (asio_detail::throws<Token>) {
-            return asio_detail::unwrap<Net, LockHolders>(launch(std::move(operation), token));
+        detail::asio::ReadHolders operation = detail::asio::checked_read_of_holders(client_->engine(), key);
+        if constexpr (detail::asio::throws<Token>) {
+            return detail::asio::unwrap<Net, LockHolders>(launch(std::move(operation), token));
         } else {
             return launch(std::move(operation), std::forward<Token>(token));
         }
@@ -299,7 +300,7 @@ class BasicAsyncLockOperations {
     /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, bool has_released_all)`.
     template <typename Token = Throwing>
     auto shutdown(Token&& token = {}) {
-        return launch(asio_detail::ShutDown{}, std::forward<Token>(token));
+        return launch(detail::asio::ShutDown{}, std::forward<Token>(token));
     }
 
     /// Throws `std::invalid_argument` if `key` or an option is invalid. Sends nothing to the server.
@@ -315,7 +316,7 @@ class BasicAsyncLockOperations {
 
   protected:
     /// \private
-    explicit BasicAsyncLockOperations(typename asio_detail::AsioClient<Net>::Handle client)
+    explicit BasicAsyncLockOperations(typename detail::asio::AsioClient<Net>::Handle client)
         : client_{std::move(client)} {}
     /// Takes over another client.
     BasicAsyncLockOperations(BasicAsyncLockOperations&&) noexcept = default;
@@ -324,30 +325,30 @@ class BasicAsyncLockOperations {
 
   private:
     template <typename Value>
-    using AcquireAll = asio_detail::AcquireGuard<MultiGuard, Value, asio_detail::AcquireAllArguments>;
+    using AcquireAll = detail::asio::AcquireGuard<MultiGuard, Value, detail::asio::AcquireAllArguments>;
 
     [[nodiscard]] auto checked(const auto& keys, const AsyncLockOptions& options,
                                detail::AcquirePurpose purpose) const {
-        return asio_detail::checked_arguments(client_->engine(), keys, options, purpose);
+        return detail::asio::checked_arguments(client_->engine(), keys, options, purpose);
     }
 
     template <typename Arguments, typename Work, typename Token>
     auto launch_scope(Arguments arguments, Work&& work, Token&& token) const {
-        if constexpr (asio_detail::sets_error_code<Token>) {
-            return asio_detail::launch_optional_scope<Net>(client_, std::move(arguments),
-                                                           std::forward<Work>(work), token);
+        if constexpr (detail::asio::sets_error_code<Token>) {
+            return detail::asio::launch_optional_scope<Net>(client_, std::move(arguments),
+                                                            std::forward<Work>(work), token);
         } else {
-            return asio_detail::launch_plain_scope<Net>(client_, std::move(arguments),
-                                                        std::forward<Work>(work), std::forward<Token>(token));
+            return detail::asio::launch_plain_scope<Net>(
+                client_, std::move(arguments), std::forward<Work>(work), std::forward<Token>(token));
         }
     }
 
     template <typename Operation, typename Token>
     auto launch(Operation operation, Token&& token) const {
-        return asio_detail::launch<Net>(client_, std::move(operation), std::forward<Token>(token));
+        return detail::asio::launch<Net>(client_, std::move(operation), std::forward<Token>(token));
     }
 
-    typename asio_detail::AsioClient<Net>::Handle client_;
+    typename detail::asio::AsioClient<Net>::Handle client_;
 };
 
 }  // namespace kunci

@@ -44,20 +44,20 @@ class BasicAsyncMultiLockGuard {
     /// locks were held until now. The first failure is reported.
     ///
     /// Handler: `void(std::error_code, bool were_held)`.
-    template <typename Token = asio_detail::Throwing>
+    template <typename Token = detail::asio::Throwing>
     auto release(Token&& token = {}) {
         return all_.release(std::forward<Token>(token));
     }
 
   private:
-    friend asio_detail::GuardAccess;
+    friend detail::asio::GuardAccess;
 
-    BasicAsyncMultiLockGuard(const typename asio_detail::AsioClient<Net>::Handle& client,
+    BasicAsyncMultiLockGuard(const typename detail::asio::AsioClient<Net>::Handle& client,
                              std::shared_ptr<detail::AsyncTenure> tenure)
-        : all_{asio_detail::GuardAccess::make<BasicAsyncLockGuard<Net>>(client, std::move(tenure))} {}
+        : all_{detail::asio::GuardAccess::make<BasicAsyncLockGuard<Net>>(client, std::move(tenure))} {}
 
     [[nodiscard]] const std::shared_ptr<detail::AsyncTenure>& tenure() const {
-        return asio_detail::GuardAccess::tenure_of(all_);
+        return detail::asio::GuardAccess::tenure_of(all_);
     }
 
     BasicAsyncLockGuard<Net> all_;  // of an `AsyncTenures`

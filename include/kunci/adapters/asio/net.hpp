@@ -26,7 +26,7 @@
 
 #include <utility>
 
-namespace kunci::asio_detail {
+namespace kunci::detail::asio {
 
 /// The names that kunci uses from standalone Asio. `BoostAsio` has the same members.
 struct StandaloneAsio {
@@ -115,4 +115,4 @@ struct StandaloneAsio {
 #endif
 };
 
-}  // namespace kunci::asio_detail
+}  // namespace kunci::detail::asio

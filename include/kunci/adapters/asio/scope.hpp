@@ -23,7 +23,7 @@
 #include <utility>
 #include <variant>
 
-namespace kunci::asio_detail {
+namespace kunci::detail::asio {
 
 /// Tells an awaitable from what a plain function returns, such as a string.
 template <typename T>
@@ -82,7 +82,7 @@ struct ScopeResult {
 };
 
 template <typename Net, typename Value>
-[[nodiscard]] ScopeResult<Value> failure_of(const detail::AsyncCall& acquire) {
+[[nodiscard]] ScopeResult<Value> failure_of(const AsyncCall& acquire) {
     return {.error = acquire.error, .exception = exception_of<Net>(acquire)};
 }
 
@@ -111,7 +111,7 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
         if (tenure_) give_up_unused_hold();
     }
 
-    /// `throws`: see `detail::AsyncCall`. REQUIRES: `start_if_possible` calls this.
+    /// `throws`: see `AsyncCall`. REQUIRES: `start_if_possible` calls this.
     void start(Arguments arguments, bool throws) {
         handler_.on_cancel([this] { return canceller(true); });
         auto on_acquired =
@@ -120,7 +120,7 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
                 self->guard_ = std::move(guard);
                 self->begin_work();
             });
-        const auto finish = [](const detail::AsyncCall& call, Guard guard) {
+        const auto finish = [](const AsyncCall& call, Guard guard) {
             return std::tuple{failure_of<Net, Value>(call), std::move(guard)};
         };
         using Acquire = AcquireGuard<Guard, Guard, Arguments>;
@@ -183,8 +183,7 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
         give_up_unused_hold();
         const bool is_shut_down = client_->engine().is_shut_down();
         const bool was_cut_short = thrown ? is_shut_down : !has_work_begun_;
-        result_.exception =
-            was_cut_short ? detail::nest(typename Net::SystemError{Net::aborted()}, thrown) : thrown;
+        result_.exception = was_cut_short ? nest(typename Net::SystemError{Net::aborted()}, thrown) : thrown;
         if ((is_cancelled_ || is_shut_down) && result_.exception && is_abort<Net>(result_.exception))
             result_.error = make_error_code(Errc::cancelled);
         if (!client_->read([this](auto&) { return tenure_->was_lost(); })) return release();
@@ -207,7 +206,7 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
         result_.value.reset();
         result_.error = make_error_code(Errc::lease_lost);
         result_.exception =
-            detail::nest(client_->read([this](auto&) { return tenure_->explain_loss(); }), result_.exception);
+            nest(client_->read([this](auto&) { return tenure_->explain_loss(); }), result_.exception);
     }
 
     void end() {
@@ -233,4 +232,4 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
     ScopeResult<Value> result_;
 };
 
-}  // namespace kunci::asio_detail
+}  // namespace kunci::detail::asio

@@ -16,7 +16,7 @@
 
 // The forms of `with_lock` and `try_with_lock`, for one key and for several.
 
-namespace kunci::asio_detail {
+namespace kunci::detail::asio {
 
 #if defined(__GNUC__) && !defined(__clang__) && __GNUC__ < 13
 inline constexpr bool destroys_lambdas_twice = true;  // those that stand in a `co_await` expression
@@ -125,4 +125,4 @@ template <typename Net, typename Arguments, typename Work, typename Token>
     }
 }
 
-}  // namespace kunci::asio_detail
+}  // namespace kunci::detail::asio

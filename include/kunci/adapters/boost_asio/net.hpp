@@ -26,7 +26,7 @@
 
 #include <utility>
 
-namespace kunci::asio_detail {
+namespace kunci::detail::asio {
 
 /// The names that kunci uses from Boost.Asio. `StandaloneAsio` has the same members.
 struct BoostAsio {
@@ -119,4 +119,4 @@ struct BoostAsio {
 #endif
 };
 
-}  // namespace kunci::asio_detail
+}  // namespace kunci::detail::asio

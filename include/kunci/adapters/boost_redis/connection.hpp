@@ -55,7 +55,7 @@ class BoostRedisConnection {
     /// connection to the server, the command waits for one until `deadline`. A reply has the form that it would
     /// have in RESP2. Call this function on the connection's executor.
     void send(const Command& command, Deadline deadline, std::function<void(Outcome)> done) {
-        boost_redis_detail::Exchange::start(connection_, command, deadline, std::move(done));
+        detail::boost_redis::Exchange::start(connection_, command, deadline, std::move(done));
     }
 
   private:

@@ -21,7 +21,7 @@
 #include <optional>
 #include <utility>
 
-namespace kunci::boost_redis_detail {
+namespace kunci::detail::boost_redis {
 
 /// One command on a connection of Boost.Redis, from its request to its outcome. The handler of the request owns
 /// it. It is used only on the connection's executor.
@@ -117,4 +117,4 @@ class Exchange {
     bool is_late_ = false;
 };
 
-}  // namespace kunci::boost_redis_detail
+}  // namespace kunci::detail::boost_redis

@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::boost_redis_detail {
+namespace kunci::detail::boost_redis {
 
 /// Builds a `Reply` from the nodes of one RESP3 reply. The result is what the server would have sent in RESP2.
 class ReplyBuilder {
@@ -94,4 +94,4 @@ class ReplyBuilder {
     bool is_broken_ = false;
 };
 
-}  // namespace kunci::boost_redis_detail
+}  // namespace kunci::detail::boost_redis

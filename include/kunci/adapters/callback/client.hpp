@@ -29,7 +29,7 @@ namespace kunci {
 
 class CallbackLockClient;
 
-namespace callback_detail {
+namespace detail::callback {
 /// Without the first condition, clang 14 asks whether the client is movable while it finds that out.
 template <typename C>
 concept OneConnection = !std::same_as<C, CallbackLockClient> && PollableConnection<C>;
@@ -39,7 +39,7 @@ struct PostArgument {
     PostArgument(std::convertible_to<Dispatcher::Post> auto post) : function{std::move(post)} {}
     Dispatcher::Post function;
 };
-}  // namespace callback_detail
+}  // namespace detail::callback
 
 /// A lock client for any event loop, such as that of gRPC, Qt, libuv or Drogon. No call blocks. The functions behave
 /// like those of `LockOperations`.
@@ -89,7 +89,7 @@ class CallbackLockClient {
     ///
     ///     kunci::CallbackLockClient locks{url, {}, [&](std::function<void()> f) { loop.post(std::move(f)); }};
     template <typename Options = HiredisOptions>
-    CallbackLockClient(detail::Urls&& urls, ClientOptions options, callback_detail::PostArgument post)
+    CallbackLockClient(detail::Urls&& urls, ClientOptions options, detail::callback::PostArgument post)
         : CallbackLockClient{std::move(urls), Options(), std::move(options), std::move(post.function)} {}
 
     /// Creates a client for one URL or several, with options for each connection, such as those of TLS.
@@ -104,22 +104,23 @@ class CallbackLockClient {
     /// Creates a client for one URL or several, with options for each connection. Its callbacks run wherever `post`
     /// sends them.
     template <std::same_as<HiredisOptions> Options = HiredisOptions>
-    CallbackLockClient(detail::Urls&& urls, const Options& connection, callback_detail::PostArgument post)
+    CallbackLockClient(detail::Urls&& urls, const Options& connection, detail::callback::PostArgument post)
         : CallbackLockClient{std::move(urls), connection, ClientOptions(), std::move(post.function)} {}
 
     /// Creates a client that owns `connection`, and starts its threads. Sends nothing to the server. Throws
     /// `std::invalid_argument` if an option is invalid, and `std::system_error` if a thread cannot be started.
-    template <callback_detail::OneConnection C, typename = typename C::Poller>
+    template <detail::callback::OneConnection C, typename = typename C::Poller>
     explicit CallbackLockClient(C connection, ClientOptions options = ClientOptions(), Post post = {})
-        : CallbackLockClient{asio_detail::only(std::move(connection)), std::move(options), std::move(post)} {}
+        : CallbackLockClient{detail::asio::only(std::move(connection)), std::move(options), std::move(post)} {
+    }
 
     /// Creates a client for one connection, or a Redlock for several, and starts its threads. Sends nothing. Throws
     /// `std::invalid_argument` if an option is invalid, or if several servers are not an odd number from 3 to 31.
     template <PollableConnection C, typename = typename C::Poller>
     explicit CallbackLockClient(std::vector<C> servers, ClientOptions options = ClientOptions(),
                                 Post post = {})
-        : owner_{callback_detail::Dispatcher::make(std::move(servers), std::move(options), std::move(post))} {
-    }
+        : owner_{
+              detail::callback::Dispatcher::make(std::move(servers), std::move(options), std::move(post))} {}
 
     /// \private
     template <typename = void>
@@ -128,7 +129,7 @@ class CallbackLockClient {
     /// \private
     template <typename = void>
     KUNCI_REFUSED_OPTIONS CallbackLockClient(const detail::Urls&, detail::AnyOptions,
-                                             callback_detail::PostArgument);
+                                             detail::callback::PostArgument);
 
     CallbackLockClient(const CallbackLockClient&) = delete;
     CallbackLockClient& operator=(const CallbackLockClient&) = delete;
@@ -197,8 +198,8 @@ class CallbackLockClient {
     /// callback. Without a callback, the call is for `co_await`, and gives a `LockToken`.
     template <typename... Last>
     auto acquire(std::string_view key, const AsyncLockOptions& options = {}, Last&&... last) {
-        return acquire_as<asio_detail::AcquireToken, LockToken>(key, options, {.token = true},
-                                                                std::forward<Last>(last)...);
+        return acquire_as<detail::asio::AcquireToken, LockToken>(key, options, {.token = true},
+                                                                 std::forward<Last>(last)...);
     }
 
     /// Acquires the lock `key` without a guard. A lock that is still held after `wait_timeout` is no failure: the
@@ -208,8 +209,8 @@ class CallbackLockClient {
     /// callback. Without a callback, the call is for `co_await`.
     template <typename... Last>
     auto try_acquire(std::string_view key, const AsyncLockOptions& options = {}, Last&&... last) {
-        return acquire_as<asio_detail::AcquireToken>(key, options, {.token = true, .may_be_held = true},
-                                                     std::forward<Last>(last)...);
+        return acquire_as<detail::asio::AcquireToken>(key, options, {.token = true, .may_be_held = true},
+                                                      std::forward<Last>(last)...);
     }
 
     /// Releases the lock of `token`. The token is copied and not updated; to have it updated, pass `std::ref(token)`.
@@ -217,7 +218,7 @@ class CallbackLockClient {
     ///
     /// Callback: `void(const CallbackError&, bool was_held)`. Without a callback, the call is for `co_await`.
     template <typename... Callback>
-    requires callback_detail::CallbackOrNone<Callback...>
+    requires detail::callback::CallbackOrNone<Callback...>
     auto release(const LockToken& token, Callback&&... callback) {
         return use_token(token, std::nullopt, std::forward<Callback>(callback)...);
     }
@@ -226,7 +227,7 @@ class CallbackLockClient {
     ///
     /// Callback: `void(const CallbackError&, bool was_held)`. Without a callback, the call is for `co_await`.
     template <typename... Callback>
-    requires callback_detail::CallbackOrNone<Callback...>
+    requires detail::callback::CallbackOrNone<Callback...>
     auto release(std::reference_wrapper<LockToken> token, Callback&&... callback) {
         return use_token(token.get(), std::nullopt, std::forward<Callback>(callback)...);
     }
@@ -236,7 +237,7 @@ class CallbackLockClient {
     ///
     /// Callback: `void(const CallbackError&, bool is_held)`. Without a callback, the call is for `co_await`.
     template <typename... Callback>
-    requires callback_detail::CallbackOrNone<Callback...>
+    requires detail::callback::CallbackOrNone<Callback...>
     auto refresh(const LockToken& token, TimeSpan ttl, Callback&&... callback) {
         return use_token(token, ttl, std::forward<Callback>(callback)...);
     }
@@ -245,7 +246,7 @@ class CallbackLockClient {
     ///
     /// Callback: `void(const CallbackError&, bool is_held)`. Without a callback, the call is for `co_await`.
     template <typename... Callback>
-    requires callback_detail::CallbackOrNone<Callback...>
+    requires detail::callback::CallbackOrNone<Callback...>
     auto refresh(std::reference_wrapper<LockToken> token, TimeSpan ttl, Callback&&... callback) {
         return use_token(token.get(), ttl, std::forward<Callback>(callback)...);
     }
@@ -257,28 +258,28 @@ class CallbackLockClient {
     template <typename... Last>
     auto holders(std::string_view key, Last&&... last) {
         const auto make = [&](const Engine& engine) {
-            return asio_detail::checked_read_of_holders(engine, key);
+            return detail::asio::checked_read_of_holders(engine, key);
         };
-        return callback_detail::launch<LockHolders>(callback_detail::make_request(owner_, make),
-                                                    std::forward<Last>(last)...);
+        return detail::callback::launch<LockHolders>(detail::callback::make_request(owner_, make),
+                                                     std::forward<Last>(last)...);
     }
 
   private:
     using Engine = detail::AsyncEngine;
-    using AllKeys = asio_detail::AcquireAllArguments;
-    template <typename Guard, typename Arguments = asio_detail::AcquireArguments>
-    using Guarded = asio_detail::AcquireGuard<Guard, Guard, Arguments>;
-    template <typename Guard, typename Arguments = asio_detail::AcquireArguments>
-    using MaybeGuarded = asio_detail::AcquireGuard<Guard, std::optional<Guard>, Arguments>;
+    using AllKeys = detail::asio::AcquireAllArguments;
+    template <typename Guard, typename Arguments = detail::asio::AcquireArguments>
+    using Guarded = detail::asio::AcquireGuard<Guard, Guard, Arguments>;
+    template <typename Guard, typename Arguments = detail::asio::AcquireArguments>
+    using MaybeGuarded = detail::asio::AcquireGuard<Guard, std::optional<Guard>, Arguments>;
 
     template <typename Operation, typename Result = void, typename Keys, typename... Last>
     auto acquire_as(const Keys& keys, const AsyncLockOptions& options, detail::AcquirePurpose purpose,
                     Last&&... last) {
         const auto make = [&](const Engine& engine) {
-            return Operation{asio_detail::checked_arguments(engine, keys, options, purpose)};
+            return Operation{detail::asio::checked_arguments(engine, keys, options, purpose)};
         };
-        return callback_detail::launch<Result>(callback_detail::make_request(owner_, make),
-                                               std::forward<Last>(last)...);
+        return detail::callback::launch<Result>(detail::callback::make_request(owner_, make),
+                                                std::forward<Last>(last)...);
     }
 
     /// Releases the lock, or refreshes it if `ttl` is set. Only a `Token` that is not const is updated.
@@ -286,13 +287,13 @@ class CallbackLockClient {
     auto use_token(Token& token, std::optional<TimeSpan> ttl, Callback&&... callback) {
         const auto make = [&](const Engine& engine) {
             if (ttl) engine.validate(*ttl);
-            return asio_detail::UseToken{token, ttl};
+            return detail::asio::UseToken{token, ttl};
         };
-        return callback_detail::launch(callback_detail::make_request(owner_, make),
-                                       std::forward<Callback>(callback)...);
+        return detail::callback::launch(detail::callback::make_request(owner_, make),
+                                        std::forward<Callback>(callback)...);
     }
 
-    const callback_detail::Handle owner_;
+    const detail::callback::Handle owner_;
 };
 
 }  // namespace kunci

@@ -73,27 +73,27 @@ class BasicCallbackLockGuard {
     /// A guard that is default-constructed, moved from, or the result of a failure has no client. Its callback runs
     /// inside this call.
     template <typename... Callback>
-    requires callback_detail::CallbackOrNone<Callback...>
+    requires detail::callback::CallbackOrNone<Callback...>
     auto release(Callback&&... callback) {
-        using Release = asio_detail::ReleaseGuard;
-        callback_detail::Request<Release> request{owner_ ? owner_->shared_from_this() : nullptr,
-                                                  Release{asio_detail::GuardAccess::tenure_of(guard_)}};
-        return callback_detail::launch(std::move(request), std::forward<Callback>(callback)...);
+        using Release = detail::asio::ReleaseGuard;
+        detail::callback::Request<Release> request{owner_ ? owner_->shared_from_this() : nullptr,
+                                                   Release{detail::asio::GuardAccess::tenure_of(guard_)}};
+        return detail::callback::launch(std::move(request), std::forward<Callback>(callback)...);
     }
 
   private:
-    friend asio_detail::GuardAccess;
+    friend detail::asio::GuardAccess;
 
-    using AsioGuard = std::conditional_t<IsMulti, BasicAsyncMultiLockGuard<callback_detail::Net>,
-                                         BasicAsyncLockGuard<callback_detail::Net>>;
+    using AsioGuard = std::conditional_t<IsMulti, BasicAsyncMultiLockGuard<detail::callback::Net>,
+                                         BasicAsyncLockGuard<detail::callback::Net>>;
 
     /// Both arguments are null after a failure.
-    BasicCallbackLockGuard(callback_detail::Handle owner, std::shared_ptr<detail::AsyncTenure> tenure)
+    BasicCallbackLockGuard(detail::callback::Handle owner, std::shared_ptr<detail::AsyncTenure> tenure)
         : owner_{std::move(owner)},
-          guard_{owner_ ? asio_detail::GuardAccess::make<AsioGuard>(owner_->client(), std::move(tenure))
+          guard_{owner_ ? detail::asio::GuardAccess::make<AsioGuard>(owner_->client(), std::move(tenure))
                         : AsioGuard{}} {}
 
-    callback_detail::Handle owner_;  // ends after `guard_`, so that the last one finds the release begun
+    detail::callback::Handle owner_;  // ends after `guard_`, so that the last one finds the release begun
     AsioGuard guard_;
 };
 

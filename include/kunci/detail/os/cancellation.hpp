@@ -18,7 +18,7 @@
 namespace kunci::detail::os {
 
 /// The exception type that unwinds a cancelled thread. Before each `catch (...)`, write
-/// `catch (const detail::os::ForcedUnwind&) { throw; }`.
+/// `catch (const os::ForcedUnwind&) { throw; }`.
 #ifdef __GLIBCXX__
 using ForcedUnwind = abi::__forced_unwind;
 #else

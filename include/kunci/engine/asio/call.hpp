@@ -21,10 +21,10 @@
 //     static constexpr bool is_acquire;   // only an acquire or a query has no effect if it is cancelled
 //     static constexpr bool is_of_guard;
 //     bool is_release() const;
-//     void start(detail::AsyncEngine& engine, const std::shared_ptr<detail::AsyncCall>& call);
-//     Value value(detail::AsyncCall& call, const Handle& client);  // also after a failure
+//     void start(AsyncEngine& engine, const std::shared_ptr<AsyncCall>& call);
+//     Value value(AsyncCall& call, const Handle& client);  // also after a failure
 
-namespace kunci::asio_detail {
+namespace kunci::detail::asio {
 
 /// Stands in for a missing completion token. The operation is then for `co_await`, and throws.
 struct Throwing {};
@@ -52,7 +52,7 @@ template <typename CancellationType>
 
 /// Null after a success. A cancellation throws what every cancelled `co_await` throws.
 template <typename Net>
-[[nodiscard]] std::exception_ptr exception_of(const detail::AsyncCall& call) {
+[[nodiscard]] std::exception_ptr exception_of(const AsyncCall& call) {
     if (!call.error || call.exception) return call.exception;
     return std::make_exception_ptr(typename Net::SystemError{Net::aborted()});
 }
@@ -62,7 +62,7 @@ template <typename Net>
 /// A grant stays here until its handler runs. It is given back if that never happens, or if a cancellation or a
 /// shutdown comes first.
 template <typename Net, typename Operation, typename Handler, typename Finish>
-class Call final : public detail::AsyncCall,
+class Call final : public AsyncCall,
                    public std::enable_shared_from_this<Call<Net, Operation, Handler, Finish>> {
     using Handle = typename AsioClient<Net>::Handle;
 
@@ -82,7 +82,7 @@ class Call final : public detail::AsyncCall,
                 if (const auto owner = host.lock()) owner->cancel(*cancelled);
             };
         });
-        client->begin([&](detail::AsyncEngine& engine) { call->operation_.start(engine, call); });
+        client->begin([&](AsyncEngine& engine) { call->operation_.start(engine, call); });
     }
 
     Call(Handle client, Operation operation, Handler handler, Finish finish, bool throws)
@@ -123,7 +123,7 @@ class Call final : public detail::AsyncCall,
     std::atomic<bool> is_cancelled_{false};
 };
 
-struct CallOfNobody final : detail::AsyncCall {
+struct CallOfNobody final : AsyncCall {
     CallOfNobody() : AsyncCall{false} {}
     void complete(bool /*at_once*/) override {}
 };
@@ -138,7 +138,7 @@ template <typename Net, typename Start>
 }
 
 /// Gives `call` the error of an operation that could not start.
-inline void refuse(detail::AsyncCall& call, const Host& client) {
+inline void refuse(AsyncCall& call, const Host& client) {
     call.error = make_error_code(client.is_inherited() ? Errc::misconfigured : Errc::cancelled);
     if (!client.is_inherited()) return;
     call.exception = std::make_exception_ptr(error_of_forked_child("asynchronous"));
@@ -148,7 +148,7 @@ inline void refuse(detail::AsyncCall& call, const Host& client) {
 template <typename Net, typename Operation>
 void release_without_handler(AsioClient<Net>& client, const Operation& operation) noexcept {
     try {
-        client.begin([&](detail::AsyncEngine& engine) {
+        client.begin([&](AsyncEngine& engine) {
             const auto call = std::make_shared<CallOfNobody>();
             operation.start(engine, call);
             if (call->running != nullptr) call->running->cancel();
@@ -224,25 +224,25 @@ class AwaitedInitiation {
 template <typename Net, typename Operation, typename Token>
 [[nodiscard]] auto launch(const typename AsioClient<Net>::Handle& client, Operation operation,
                           Token&& token) {
-    using Value = decltype(operation.value(std::declval<detail::AsyncCall&>(), client));
+    using Value = decltype(operation.value(std::declval<AsyncCall&>(), client));
     const auto initiation = [&](auto finish) {
         return Initiation<Net, Operation, decltype(finish)>{
             {client}, std::move(operation), finish, throws<Token>};
     };
     if constexpr (throws<Token>) {
         return Net::template initiate_awaitable<void(std::exception_ptr, Value)>(
-            AwaitedInitiation{initiation([](const detail::AsyncCall& call, Value value) {
+            AwaitedInitiation{initiation([](const AsyncCall& call, Value value) {
                 return std::tuple{exception_of<Net>(call), std::move(value)};
             })});
     } else if constexpr (sets_error_code<Token>) {
         return Net::template initiate_awaitable<void(Value)>(
-            AwaitedInitiation{initiation([error = &token](const detail::AsyncCall& call, Value value) {
+            AwaitedInitiation{initiation([error = &token](const AsyncCall& call, Value value) {
                 *error = call.error;
                 return std::tuple<Value>{std::move(value)};
             })});
     } else {
         return Net::template initiate<void(typename Net::ErrorCode, Value), Token>(
-            initiation([](const detail::AsyncCall& call, Value value) {
+            initiation([](const AsyncCall& call, Value value) {
                 return std::tuple{error_of<Net>(call.error), std::move(value)};
             }),
             token);
@@ -255,4 +255,4 @@ template <typename Net, typename Value, typename Awaitable>
     co_return *co_await std::move(optional_value);
 }
 
-}  // namespace kunci::asio_detail
+}  // namespace kunci::detail::asio

@@ -17,7 +17,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::asio_detail {
+namespace kunci::detail::asio {
 
 /// Nodes whose connections call back.
 template <AsyncConnection C>
@@ -85,4 +85,4 @@ class CallbackNodes final : public NodesOf<C> {
     std::list<Completion> ended_;
 };
 
-}  // namespace kunci::asio_detail
+}  // namespace kunci::detail::asio

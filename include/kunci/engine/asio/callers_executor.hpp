@@ -4,7 +4,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kunci::asio_detail {
+namespace kunci::detail::asio {
 
 /// Makes an I/O executor of one that can only run handlers, such as `io_context::strand`. Functions run inside that
 /// one. Timers and sockets belong to the context of the other.
@@ -56,4 +56,4 @@ template <typename Net, typename Any>
     }
 }
 
-}  // namespace kunci::asio_detail
+}  // namespace kunci::detail::asio

@@ -27,9 +27,9 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::asio_detail {
+namespace kunci::detail::asio {
 
-/// Runs a `detail::AsyncEngine` on an Asio executor. Thread-safe. `Net` names the parts of one Asio.
+/// Runs a `AsyncEngine` on an Asio executor. Thread-safe. `Net` names the parts of one Asio.
 ///
 /// A mutex guards the engine, so that an operation needs no trip through a strand to begin. Nothing blocks
 /// while it is held. Only an active client has work in the event loop. A forked child neither runs nor destroys it.
@@ -49,8 +49,7 @@ class AsioClient final : public Host,
     [[nodiscard]] static Handle make(const Executor& executor, std::unique_ptr<Nodes> nodes, bool is_quorum,
                                      ClientOptions options) {
         if (!executor) throw std::invalid_argument("kunci: a lock client needs an executor");
-        auto engine =
-            detail::make_async_engine(*nodes, is_quorum, SystemClock::instance(), std::move(options));
+        auto engine = make_async_engine(*nodes, is_quorum, SystemClock::instance(), std::move(options));
         std::shared_ptr<AsioClient> client{new AsioClient{executor, std::move(nodes), std::move(engine)},
                                            destroy};
         client->nodes_->host = client;
@@ -59,8 +58,7 @@ class AsioClient final : public Host,
                       [client](AsioClient*) mutable { std::exchange(client, nullptr)->close(); }};
     }
 
-    AsioClient(const Executor& executor, std::unique_ptr<Nodes> nodes,
-               std::unique_ptr<detail::AsyncEngine> engine)
+    AsioClient(const Executor& executor, std::unique_ptr<Nodes> nodes, std::unique_ptr<AsyncEngine> engine)
         : Host{*nodes},
           executor_{executor},
           nodes_{std::move(nodes)},
@@ -92,7 +90,7 @@ class AsioClient final : public Host,
         return executor_;
     }
     /// For the engine's thread-safe functions.
-    [[nodiscard]] const detail::AsyncEngine& engine() const { return *engine_; }
+    [[nodiscard]] const AsyncEngine& engine() const { return *engine_; }
 
     /// Leaves it to `stop` to stop the token of each lost lock. It is called on the executor, and must not throw.
     /// REQUIRES: no operation has begun.
@@ -115,7 +113,7 @@ class AsioClient final : public Host,
         go_on();
     }
 
-    void cancel(detail::AsyncCall& call) noexcept {
+    void cancel(AsyncCall& call) noexcept {
         if (is_inherited()) return;
         const Lock lock{mutex};
         if (call.running == nullptr) return;
@@ -124,8 +122,8 @@ class AsioClient final : public Host,
     }
 
     /// Frees the lock of an acquire whose result no handler has got, and empties that result.
-    void give_back(detail::AsyncCall& call) noexcept {
-        begin([&](detail::AsyncEngine& engine) { engine.give_back(call); });
+    void give_back(AsyncCall& call) noexcept {
+        begin([&](AsyncEngine& engine) { engine.give_back(call); });
         call.tenure = nullptr;  // the engine has not done that in a forked child, where it does not run
         call.token.reset();
     }
@@ -204,7 +202,7 @@ class AsioClient final : public Host,
 
     /// Drops the mutex meanwhile. Only one handler runs inside the turn, so a handler that throws or takes long
     /// holds up no other.
-    void deliver(detail::Deliveries deliveries, Lock& lock) {
+    void deliver(Deliveries deliveries, Lock& lock) {
         if (!deliveries.callbacks.empty()) notify(deliveries.callbacks, lock);
         if (deliveries.calls.empty()) return;
         if (lock) lock.unlock();
@@ -319,7 +317,7 @@ class AsioClient final : public Host,
     void on_shutdown() noexcept override {
         if (Stage running = Stage::running; !stage_.compare_exchange_strong(running, Stage::ending)) return;
         while (visits_ != 0 && !is_inherited()) std::this_thread::yield();
-        detail::Deliveries dropped;  // destroyed without the mutex
+        Deliveries dropped;  // destroyed without the mutex
         // In a forked child, the mutex may never become free. The client is then left as it is.
         const Lock lock = is_inherited() ? Lock{mutex, std::try_to_lock} : Lock{mutex};
         if (!lock) return;
@@ -355,7 +353,7 @@ class AsioClient final : public Host,
         nodes_->leave_loop();
         idle_timer_.reset();
         timer_->cancel();
-        const detail::Deliveries deliveries = engine_->take_deliveries();
+        const Deliveries deliveries = engine_->take_deliveries();
         while (std::optional<std::stop_source> lost = engine_->take_loss()) lost->request_stop();
         for (const auto& each : deliveries.calls) each->complete(false);
     }
@@ -368,7 +366,7 @@ class AsioClient final : public Host,
 
     Executor executor_;
     const std::unique_ptr<Nodes> nodes_;
-    const std::unique_ptr<detail::AsyncEngine> engine_;
+    const std::unique_ptr<AsyncEngine> engine_;
     std::optional<typename Net::Timer> timer_;
     std::optional<IdleTimer<Net>> idle_timer_ = IdleTimer<Net>::on(executor_);
     StandIn stand_in_{*nodes_, *engine_};
@@ -388,4 +386,4 @@ class AsioClient final : public Host,
     static inline thread_local const AsioClient* delivering = nullptr;
 };
 
-}  // namespace kunci::asio_detail
+}  // namespace kunci::detail::asio

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::asio_detail {
+namespace kunci::detail::asio {
 
 /// Hears what happens to an execution context.
 class ContextListener {
@@ -80,4 +80,4 @@ class ContextService final : public Net::Context::service {
     bool is_shut_down_ = false;
 };
 
-}  // namespace kunci::asio_detail
+}  // namespace kunci::detail::asio

@@ -17,7 +17,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::asio_detail {
+namespace kunci::detail::asio {
 
 /// Lets Asio wait for the descriptors of one poller. Guarded by the host's mutex.
 ///
@@ -70,7 +70,7 @@ class Descriptors {
 
         std::uint64_t id;
         typename Net::StreamDescriptor duplicate;
-        std::optional<detail::AtFork> at_fork;  // ends before the duplicate is closed
+        std::optional<AtFork> at_fork;  // ends before the duplicate is closed
         bool awaits_input = false;
         bool awaits_room = false;
     };
@@ -87,7 +87,7 @@ class Descriptors {
 
     [[nodiscard]] Watched* add(const typename Net::Executor& executor, const Descriptor& original) {
         Watched& added = watched_.emplace_back(original.id, executor);
-        const int fd = ::fcntl(original.fd, F_DUPFD_CLOEXEC, detail::os::lowest_own_descriptor);
+        const int fd = ::fcntl(original.fd, F_DUPFD_CLOEXEC, os::lowest_own_descriptor);
         typename Net::ErrorCode error;
         if (fd >= 0) static_cast<void>(added.duplicate.assign(fd, error));
         if (fd >= 0 && !error) {
@@ -101,7 +101,7 @@ class Descriptors {
 
     /// Lets go of the parent's file in a forked child. The number stays in use, because Asio still knows it.
     static void disconnect(int fd) noexcept {
-        detail::os::WakeDescriptor silent;
+        os::WakeDescriptor silent;
         if (fd >= 0 && ::dup2(silent.fd(), fd) >= 0) ::fcntl(fd, F_SETFD, FD_CLOEXEC);
     }
 
@@ -125,4 +125,4 @@ class Descriptors {
     bool may_be_waiting_ = false;
 };
 
-}  // namespace kunci::asio_detail
+}  // namespace kunci::detail::asio

@@ -7,7 +7,7 @@
 #include <typeinfo>
 #include <utility>
 
-namespace kunci::asio_detail {
+namespace kunci::detail::asio {
 
 /// A timer that does not keep its `io_context` running. It fires only if something else does. Not thread-safe.
 ///
@@ -62,4 +62,4 @@ class IdleTimer {
     typename Net::Timer::template rebind_executor<Native>::other timer_;
 };
 
-}  // namespace kunci::asio_detail
+}  // namespace kunci::detail::asio

@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::asio_detail {
+namespace kunci::detail::asio {
 
 /// The clocks for sleeping stand still while the machine is suspended, and a lease does not.
 inline constexpr Duration longest_sleep = std::chrono::seconds{1};
@@ -28,7 +28,7 @@ inline constexpr Duration longest_sleep = std::chrono::seconds{1};
 class Host;
 
 /// The nodes of a client in an Asio loop. Guarded by the host's mutex.
-class Nodes : public detail::AsyncNodes {
+class Nodes : public AsyncNodes {
   public:
     /// Whether commands may be sent from any thread, and not only from the client's executor. They can then be
     /// sent without an event loop, too.
@@ -60,7 +60,7 @@ class Nodes : public detail::AsyncNodes {
     [[nodiscard]] bool is_inherited() const noexcept final { return is_used_ && !home_.is_of_this_process(); }
 
     /// Runs `engine` until nothing more arrives. Returns when to run it again. `is_timed`: see `poll`.
-    [[nodiscard]] TimePoint run(detail::AsyncEngine& engine, bool is_timed) {
+    [[nodiscard]] TimePoint run(AsyncEngine& engine, bool is_timed) {
         static_cast<void>(poll(is_timed));
         while (true) {
             const TimePoint next = engine.run();
@@ -79,7 +79,7 @@ class Nodes : public detail::AsyncNodes {
     virtual void open() = 0;
 
     std::atomic<bool> is_used_{false};
-    detail::ProcessMark home_;
+    ProcessMark home_;
 };
 
 /// A lock client as its nodes see it.
@@ -136,9 +136,9 @@ class NodesOf : public Nodes {
     std::size_t shard_of(std::string_view key) final {
         return connections_.empty() ? 0 : detail::shard_of(connections_.front(), key);
     }
-    std::size_t shards() final { return connections_.empty() ? 1 : detail::shards_of(connections_.front()); }
+    std::size_t shards() final { return connections_.empty() ? 1 : shards_of(connections_.front()); }
     Duration failover_delay() final {
-        return connections_.empty() ? Duration::zero() : detail::failover_delay_of(connections_.front());
+        return connections_.empty() ? Duration::zero() : failover_delay_of(connections_.front());
     }
 
   protected:
@@ -148,4 +148,4 @@ class NodesOf : public Nodes {
     const std::size_t size_ = connections_.size();
 };
 
-}  // namespace kunci::asio_detail
+}  // namespace kunci::detail::asio

@@ -19,9 +19,9 @@
 
 // The operations, as call.hpp wants them described.
 
-namespace kunci::asio_detail {
+namespace kunci::detail::asio {
 
-using CallPointer = std::shared_ptr<detail::AsyncCall>;
+using CallPointer = std::shared_ptr<AsyncCall>;
 
 /// The guards' access to the engine.
 struct GuardAccess {
@@ -40,13 +40,13 @@ struct AcquireArguments {
     static constexpr bool is_of_guard = false;
 
     [[nodiscard]] static bool is_release() { return false; }
-    void start(detail::AsyncEngine& engine, const CallPointer& call) const {
-        engine.acquire(call, key, detail::lock_options_of(options), purpose);
+    void start(AsyncEngine& engine, const CallPointer& call) const {
+        engine.acquire(call, key, lock_options_of(options), purpose);
     }
 
     std::string key;
     AsyncLockOptions options;
-    detail::AcquirePurpose purpose;
+    AcquirePurpose purpose;
 };
 
 struct AcquireAllArguments {
@@ -54,40 +54,40 @@ struct AcquireAllArguments {
     static constexpr bool is_of_guard = false;
 
     [[nodiscard]] static bool is_release() { return false; }
-    void start(detail::AsyncEngine& engine, const CallPointer& call) const {
-        engine.acquire_all(call, keys, detail::lock_options_of(options), purpose);
+    void start(AsyncEngine& engine, const CallPointer& call) const {
+        engine.acquire_all(call, keys, lock_options_of(options), purpose);
     }
 
-    detail::SortedKeys keys;
+    SortedKeys keys;
     AsyncLockOptions options;
-    detail::AcquirePurpose purpose;
+    AcquirePurpose purpose;
 };
 
 /// Both throw `std::invalid_argument` if a key or an option is invalid.
-[[nodiscard]] inline AcquireArguments checked_arguments(const detail::AsyncEngine& engine,
-                                                        std::string_view key, const AsyncLockOptions& options,
-                                                        detail::AcquirePurpose purpose) {
-    engine.validate(key, detail::lock_options_of(options));
+[[nodiscard]] inline AcquireArguments checked_arguments(const AsyncEngine& engine, std::string_view key,
+                                                        const AsyncLockOptions& options,
+                                                        AcquirePurpose purpose) {
+    engine.validate(key, lock_options_of(options));
     return {std::string{key}, options, purpose};
 }
-[[nodiscard]] inline AcquireAllArguments checked_arguments(const detail::AsyncEngine& engine,
+[[nodiscard]] inline AcquireAllArguments checked_arguments(const AsyncEngine& engine,
                                                            const std::vector<std::string>& keys,
                                                            const AsyncLockOptions& options,
-                                                           detail::AcquirePurpose purpose) {
-    return {detail::SortedKeys{keys, detail::lock_options_of(options), engine}, options, purpose};
+                                                           AcquirePurpose purpose) {
+    return {SortedKeys{keys, lock_options_of(options), engine}, options, purpose};
 }
 
 /// `Value` is a `Guard` or an optional one.
 template <typename Guard, typename Value, typename Arguments = AcquireArguments>
 struct AcquireGuard : Arguments {
-    [[nodiscard]] static Value value(detail::AsyncCall& call, const auto& client) {
+    [[nodiscard]] static Value value(AsyncCall& call, const auto& client) {
         if (!call.tenure && !std::is_same_v<Value, Guard>) return {};
         return GuardAccess::make<Guard>(client, std::move(call.tenure));
     }
 };
 
 struct AcquireToken : AcquireArguments {
-    [[nodiscard]] static std::optional<LockToken> value(detail::AsyncCall& call, const auto& /*client*/) {
+    [[nodiscard]] static std::optional<LockToken> value(AsyncCall& call, const auto& /*client*/) {
         return std::move(call.token);
     }
 };
@@ -97,10 +97,8 @@ struct ReleaseGuard {
     static constexpr bool is_of_guard = true;
 
     [[nodiscard]] static bool is_release() { return true; }
-    void start(detail::AsyncEngine& engine, const CallPointer& call) const { engine.release(call, tenure); }
-    [[nodiscard]] static bool value(const detail::AsyncCall& call, const auto& /*client*/) {
-        return call.was_ours;
-    }
+    void start(AsyncEngine& engine, const CallPointer& call) const { engine.release(call, tenure); }
+    [[nodiscard]] static bool value(const AsyncCall& call, const auto& /*client*/) { return call.was_ours; }
 
     std::shared_ptr<detail::AsyncTenure> tenure;
 };
@@ -110,10 +108,8 @@ struct ShutDown {
     static constexpr bool is_of_guard = false;
 
     [[nodiscard]] static bool is_release() { return false; }
-    static void start(detail::AsyncEngine& engine, const CallPointer& call) { engine.shut_down(call); }
-    [[nodiscard]] static bool value(const detail::AsyncCall& call, const auto& /*client*/) {
-        return call.was_ours;
-    }
+    static void start(AsyncEngine& engine, const CallPointer& call) { engine.shut_down(call); }
+    [[nodiscard]] static bool value(const AsyncCall& call, const auto& /*client*/) { return call.was_ours; }
 };
 
 struct ReadHolders {
@@ -121,8 +117,8 @@ struct ReadHolders {
     static constexpr bool is_of_guard = false;
 
     [[nodiscard]] static bool is_release() { return false; }
-    void start(detail::AsyncEngine& engine, const CallPointer& call) const { engine.holders(call, key); }
-    [[nodiscard]] static std::optional<LockHolders> value(detail::AsyncCall& call, const auto& /*client*/) {
+    void start(AsyncEngine& engine, const CallPointer& call) const { engine.holders(call, key); }
+    [[nodiscard]] static std::optional<LockHolders> value(AsyncCall& call, const auto& /*client*/) {
         return call.holders ? std::optional{std::move(*call.holders)} : std::nullopt;
     }
 
@@ -130,8 +126,7 @@ struct ReadHolders {
 };
 
 /// Throws `std::invalid_argument` if the key is invalid.
-[[nodiscard]] inline ReadHolders checked_read_of_holders(const detail::AsyncEngine& engine,
-                                                         std::string_view key) {
+[[nodiscard]] inline ReadHolders checked_read_of_holders(const AsyncEngine& engine, std::string_view key) {
     engine.validate(key, {});
     return {std::string{key}};
 }
@@ -152,20 +147,20 @@ class UseToken {
     UseToken(LockToken& token, std::optional<TimeSpan> ttl) : original_{&token}, ttl_{ttl} {}
     /// Only the server decides on the refresh of a copy.
     UseToken(const LockToken& token, std::optional<TimeSpan> ttl) : copy_{token}, ttl_{ttl} {
-        if (ttl) detail::TokenAccess::known(*copy_).valid_until = TimePoint::min();
+        if (ttl) TokenAccess::known(*copy_).valid_until = TimePoint::min();
     }
 
     [[nodiscard]] bool is_release() const { return !ttl_; }
     [[nodiscard]] const LockToken& token() const { return original_ != nullptr ? *original_ : *copy_; }
-    void start(detail::AsyncEngine& engine, const CallPointer& call) const {
+    void start(AsyncEngine& engine, const CallPointer& call) const {
         call->token = token();
         ttl_ ? engine.refresh(call, *ttl_) : engine.release(call);
-        if (original_ != nullptr && !ttl_) detail::TokenAccess::known(*original_).is_spent = true;
+        if (original_ != nullptr && !ttl_) TokenAccess::known(*original_).is_spent = true;
     }
 
-    [[nodiscard]] bool value(const detail::AsyncCall& call, const auto& /*client*/) const {
+    [[nodiscard]] bool value(const AsyncCall& call, const auto& /*client*/) const {
         if (original_ != nullptr && call.token)
-            detail::TokenAccess::known(*original_) = detail::TokenAccess::known(*call.token);
+            TokenAccess::known(*original_) = TokenAccess::known(*call.token);
         return call.was_ours;
     }
 
@@ -175,4 +170,4 @@ class UseToken {
     std::optional<TimeSpan> ttl_;
 };
 
-}  // namespace kunci::asio_detail
+}  // namespace kunci::detail::asio

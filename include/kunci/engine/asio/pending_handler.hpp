@@ -4,7 +4,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kunci::asio_detail {
+namespace kunci::detail::asio {
 
 /// A completion handler that has not run yet. It counts as work of its executor.
 template <typename Net, typename Handler>
@@ -73,4 +73,4 @@ void post_result(Handler handler, const typename Net::Executor& fallback, Argume
     }
 }
 
-}  // namespace kunci::asio_detail
+}  // namespace kunci::detail::asio

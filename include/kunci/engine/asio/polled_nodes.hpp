@@ -22,7 +22,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::asio_detail {
+namespace kunci::detail::asio {
 
 /// Nodes whose connections let the event loop wait for their descriptors.
 template <typename Net, PollableConnection C>
@@ -60,7 +60,7 @@ class PolledNodes final : public NodesOf<C> {
         unsubscribe();
         subscribed_ = &links_[node];
         subscribed_->descriptors.has_news = true;
-        subscribed_->poller.subscribe(channel, detail::deadline_to_subscribe(subscribed_->poller, deadline));
+        subscribed_->poller.subscribe(channel, deadline_to_subscribe(subscribed_->poller, deadline));
     }
     void unsubscribe() noexcept override {
         if (subscribed_ == nullptr) return;
@@ -117,7 +117,7 @@ class PolledNodes final : public NodesOf<C> {
         }
         lock.unlock();
         const Duration time = std::min(saturating_until(SteadyClock::now(), latest), longest_poll);
-        static_cast<void>(detail::os::poll_for(polls.data(), polls.size(), time));
+        static_cast<void>(os::poll_for(polls.data(), polls.size(), time));
         lock.lock();
         for (Link& each : links_) {
             each.descriptors.assume_ready();
@@ -161,4 +161,4 @@ class PolledNodes final : public NodesOf<C> {
     bool has_failover_ = false;
 };
 
-}  // namespace kunci::asio_detail
+}  // namespace kunci::detail::asio

@@ -14,7 +14,7 @@
 #include <stop_token>
 #include <thread>
 
-namespace kunci::asio_detail {
+namespace kunci::detail::asio {
 
 /// Runs an engine whose event loop is gone. It finishes the releases, and tells the guards that are left of their
 /// loss. Its thread exists only while the engine has such work. Guarded by the host's mutex.
@@ -23,7 +23,7 @@ class StandIn {
 
   public:
     /// Both arguments must outlive this.
-    StandIn(Nodes& nodes, detail::AsyncEngine& engine) : nodes_{nodes}, engine_{engine} {}
+    StandIn(Nodes& nodes, AsyncEngine& engine) : nodes_{nodes}, engine_{engine} {}
     StandIn(const StandIn&) = delete;
     StandIn& operator=(const StandIn&) = delete;
     ~StandIn() {
@@ -49,7 +49,7 @@ class StandIn {
     /// A stop callback does not wait. Those of two clients may each destroy the other's last guard.
     void await_releases(Lock& lock, bool is_last) noexcept {
         if (is_own_thread) return;
-        const detail::os::CancellationDeferred deferred;
+        const os::CancellationDeferred deferred;
         const auto is_awaited = [&] {
             return is_last || (nodes_.sends_anywhere() && engine_.awaits_releases());
         };
@@ -60,7 +60,7 @@ class StandIn {
   private:
     void join() {
         KUNCI_ASSERT(!is_running_);
-        const detail::os::CancellationDeferred deferred;
+        const os::CancellationDeferred deferred;
         if (thread_.joinable()) thread_.join();
     }
 
@@ -96,11 +96,11 @@ class StandIn {
     }
 
     Nodes& nodes_;
-    detail::AsyncEngine& engine_;
+    AsyncEngine& engine_;
     std::condition_variable changed_;  // the engine has run
     std::thread thread_;
     bool is_running_ = false;
     static inline thread_local bool is_own_thread = false;
 };
 
-}  // namespace kunci::asio_detail
+}  // namespace kunci::detail::asio

@@ -11,7 +11,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kunci::callback_detail {
+namespace kunci::detail::callback {
 
 /// A call for `co_await` in any coroutine, which resumes where a callback would run. It starts when it is awaited, and
 /// is awaited at most once. `Result` is the value of the operation, or what is in that optional.
@@ -78,4 +78,4 @@ class [[nodiscard]] Awaitable {
     Value value_{};
 };
 
-}  // namespace kunci::callback_detail
+}  // namespace kunci::detail::callback

@@ -21,12 +21,12 @@
 
 // How an operation of the engine gets a callback. engine/asio/call.hpp says how an operation is described.
 
-namespace kunci::callback_detail {
+namespace kunci::detail::callback {
 
 /// An operation that has not started, or the reason why there is none.
 template <typename Operation>
 struct Request {
-    using Value = decltype(std::declval<Operation&>().value(std::declval<detail::AsyncCall&>(), Handle{}));
+    using Value = decltype(std::declval<Operation&>().value(std::declval<AsyncCall&>(), Handle{}));
 
     std::shared_ptr<Dispatcher> dispatcher;  ///< No `Handle`. Null for the release of an empty guard.
     std::optional<Operation> operation = std::nullopt;
@@ -80,13 +80,13 @@ class Call final : public PendingCall {
         Call* call;
     };
 
-    void start(detail::AsyncEngine& engine, const std::shared_ptr<detail::AsyncCall>& self) override {
+    void start(AsyncEngine& engine, const std::shared_ptr<AsyncCall>& self) override {
         operation_->start(engine, self);
     }
     [[nodiscard]] std::optional<ReleaseTarget> release_target() const override {
         if (!operation_ || !operation_->is_release()) return std::nullopt;
-        if constexpr (std::same_as<Operation, asio_detail::ReleaseGuard>) return operation_->tenure.get();
-        if constexpr (std::same_as<Operation, asio_detail::UseToken>)
+        if constexpr (std::same_as<Operation, detail::asio::ReleaseGuard>) return operation_->tenure.get();
+        if constexpr (std::same_as<Operation, detail::asio::UseToken>)
             return KeyAndToken{operation_->token().key(), operation_->token().token()};
         return std::nullopt;
     }
@@ -132,8 +132,8 @@ template <typename Operation>
 template <typename Operation>
 [[nodiscard]] CallbackError error_without_threads() {
     if (Operation::is_of_guard) return {};
-    const Error error = asio_detail::error_of_forked_child("callback");
+    const Error error = detail::asio::error_of_forked_child("callback");
     return {error.code(), std::make_exception_ptr(error)};
 }
 
-}  // namespace kunci::callback_detail
+}  // namespace kunci::detail::callback

@@ -29,7 +29,7 @@
 #include <variant>
 #include <vector>
 
-namespace kunci::callback_detail {
+namespace kunci::detail::callback {
 
 class Dispatcher;
 
@@ -51,7 +51,7 @@ using KeyAndToken = std::pair<std::string, std::string>;
 using ReleaseTarget = std::variant<const detail::AsyncTenure*, KeyAndToken>;
 
 /// A call, until its callback begins. So long, its grant can be taken back.
-class PendingCall : public detail::AsyncCall {
+class PendingCall : public AsyncCall {
   protected:
     /// `is_acquire`: the call is neither a release nor a refresh. So a tenure or token in it is a grant.
     explicit PendingCall(bool is_acquire) : AsyncCall{true, is_acquire} {}
@@ -69,7 +69,7 @@ class PendingCall : public detail::AsyncCall {
         done,
     };
 
-    virtual void start(detail::AsyncEngine& engine, const std::shared_ptr<detail::AsyncCall>& self) = 0;
+    virtual void start(AsyncEngine& engine, const std::shared_ptr<AsyncCall>& self) = 0;
     /// Empty unless the call is a release.
     [[nodiscard]] virtual std::optional<ReleaseTarget> release_target() const = 0;
     /// Runs the callback, and destroys it. `owner` is for a guard, and is null if there is none.
@@ -140,7 +140,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     void release_without_callback(const auto& operation) noexcept {
         if (is_inherited() || !operation.is_release()) return;
         const Lock lock{mutex_};
-        if (!is_closed_) asio_detail::release_without_handler(*client(), operation);
+        if (!is_closed_) detail::asio::release_without_handler(*client(), operation);
     }
 
     /// Call when the engine has delivered the result.
@@ -171,7 +171,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     /// Cancels all calls, and all later acquires. Returns when each callback has run or is posted.
     void close_client() noexcept {
         if (is_inherited()) return;
-        const detail::os::CancellationDeferred deferred;
+        const os::CancellationDeferred deferred;
         Lock lock{mutex_};
         is_client_closed_ = true;
         for (const Call& each : handed_over_) cancel_locked(*each, Canceller::destructor);
@@ -189,7 +189,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
 
     /// Counts a call that starts while a destructor waits. Returns false if it is beyond a limit.
     [[nodiscard]] bool admit_late(PendingCall& call) {
-        KUNCI_ASSERT(detail::is_locked(mutex_) && is_client_closed_);
+        KUNCI_ASSERT(is_locked(mutex_) && is_client_closed_);
         call.depth_ = is_on_own_thread() ? depth_of_callback_ : 0;
         // A closed client grants no more locks. So first releases come to an end, and no tenure's address is reused.
         const std::optional<ReleaseTarget> target = call.release_target();
@@ -201,8 +201,8 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
 
     /// While a destructor waits, the call is cancelled before the engine runs again, so that no reply can come first.
     void start_in_engine(const Call& call) {
-        KUNCI_ASSERT(detail::is_locked(mutex_));
-        client()->begin([&](detail::AsyncEngine& engine) {
+        KUNCI_ASSERT(is_locked(mutex_));
+        client()->begin([&](AsyncEngine& engine) {
             call->start(engine, call);
             if (is_draining_ && call->running != nullptr) call->running->cancel();
         });
@@ -225,7 +225,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
 
     /// It needs no turn of the loop, so no observer can hold it up. A release goes on.
     void cancel_locked(PendingCall& call, Canceller canceller) noexcept {
-        KUNCI_ASSERT(detail::is_locked(mutex_));
+        KUNCI_ASSERT(is_locked(mutex_));
         if (call.stage_ == Stage::done) return;
         if (call.stage_ == Stage::running) client()->cancel(call);
         const bool had_grant = call.has_grant();
@@ -237,7 +237,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     }
 
     void make_ready(PendingCall& call) noexcept {
-        KUNCI_ASSERT(detail::is_locked(mutex_));
+        KUNCI_ASSERT(is_locked(mutex_));
         if (call.stage_ != Stage::running) return;
         call.stage_ = Stage::ready;
         ready_.splice(ready_.end(), running_, call.position_);
@@ -246,7 +246,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
 
     /// REQUIRES: the caller owns `call`.
     void remove(PendingCall& call) noexcept {
-        KUNCI_ASSERT(detail::is_locked(mutex_));
+        KUNCI_ASSERT(is_locked(mutex_));
         KUNCI_ASSERT(call.stage_ == Stage::ready || call.stage_ == Stage::handed_over);
         (call.stage_ == Stage::ready ? ready_ : handed_over_).erase(call.position_);
         call.stage_ = Stage::done;
@@ -322,7 +322,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     /// The client and its guards are gone. In a forked child, the thread's reference keeps all this alive.
     void close() noexcept {
         if (is_inherited()) return;
-        const detail::os::CancellationDeferred deferred;
+        const os::CancellationDeferred deferred;
         loop_->finish_releases();
         {
             Lock lock{mutex_};
@@ -335,7 +335,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     }
 
     const Post post_;
-    const detail::ProcessMark home_;
+    const ProcessMark home_;
     std::optional<PrivateLoop> loop_;
     std::thread thread_;
     std::weak_ptr<Dispatcher> handle_;
@@ -355,4 +355,4 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     bool is_closed_ = false;         // its guards are gone too, and so is the loop
 };
 
-}  // namespace kunci::callback_detail
+}  // namespace kunci::detail::callback

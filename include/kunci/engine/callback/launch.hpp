@@ -17,7 +17,7 @@
 // The last arguments of a call choose its form: a stop token or none, and then a callback or none. `Result` is the
 // result of `co_await`, where that is not the value of the operation.
 
-namespace kunci::callback_detail {
+namespace kunci::detail::callback {
 
 /// The braces keep a generic lambda from being instantiated for a type that it never gets.
 template <typename Callback>
@@ -68,7 +68,7 @@ void launch(const Request<Operation>& /*request*/, const First& /*first*/, const
 
 template <typename Result = void, typename Operation, typename Callback>
 void launch(Request<Operation> request, Callback callback) {
-    callback_detail::launch(std::move(request), std::stop_token{}, std::move(callback));
+    detail::callback::launch(std::move(request), std::stop_token{}, std::move(callback));
 }
 
 template <typename Result = void, typename Operation>
@@ -81,4 +81,4 @@ template <typename Result = void, typename Operation>
 template <typename... Last>
 concept CallbackOrNone = sizeof...(Last) <= 1 && (!std::same_as<std::decay_t<Last>, std::stop_token> && ...);
 
-}  // namespace kunci::callback_detail
+}  // namespace kunci::detail::callback

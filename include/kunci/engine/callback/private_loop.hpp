@@ -16,10 +16,10 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::callback_detail {
+namespace kunci::detail::callback {
 
-using Net = asio_detail::StandaloneAsio;
-using AsioClient = asio_detail::AsioClient<Net>;
+using Net = detail::asio::StandaloneAsio;
+using AsioClient = detail::asio::AsioClient<Net>;
 
 /// An `AsioClient` on an `io_context` and a thread of its own. No stop callback runs on that thread, so none can delay
 /// a refresh or the notice of another loss.
@@ -29,8 +29,8 @@ class PrivateLoop {
     template <typename C>
     PrivateLoop(std::vector<C> servers, ClientOptions options) : has_observer_{options.observer != nullptr} {
         const bool is_quorum = servers.size() != 1;
-        client_ = asio_detail::make_client<Net>(loop_->context.get_executor(), std::move(servers), is_quorum,
-                                                std::move(options));
+        client_ = detail::asio::make_client<Net>(loop_->context.get_executor(), std::move(servers), is_quorum,
+                                                 std::move(options));
         client_->stop_tokens_with([this](std::stop_source& lost) { stop_on_a_worker(lost); });
     }
     PrivateLoop(const PrivateLoop&) = delete;
@@ -58,7 +58,7 @@ class PrivateLoop {
         try {
             const auto shutdown = std::make_shared<Shutdown>();
             const std::future<void> ended = shutdown->ended.get_future();
-            client_->begin([&](detail::AsyncEngine& engine) { engine.shut_down(shutdown); });
+            client_->begin([&](AsyncEngine& engine) { engine.shut_down(shutdown); });
             ended.wait();
         } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch)
         }
@@ -76,7 +76,7 @@ class PrivateLoop {
         Net::Strand<::asio::io_context::executor_type> starter_of_workers{context.get_executor()};
     };
 
-    struct Shutdown final : detail::AsyncCall {
+    struct Shutdown final : AsyncCall {
         Shutdown() : AsyncCall{false} {}
         void complete(bool /*at_once*/) override { ended.set_value(); }
 
@@ -124,4 +124,4 @@ class PrivateLoop {
     std::list<detail::threads::BackgroundThread> threads_;
 };
 
-}  // namespace kunci::callback_detail
+}  // namespace kunci::detail::callback

@@ -83,7 +83,7 @@ class Connections : public Transport {
     [[nodiscard]] std::size_t shard_of(std::string_view key) final {
         return detail::shard_of(connections_[0], key);
     }
-    [[nodiscard]] std::size_t shards() final { return detail::shards_of(connections_[0]); }
+    [[nodiscard]] std::size_t shards() final { return shards_of(connections_[0]); }
     [[nodiscard]] Duration failover_delay() final { return failover_delay_of(connections_[0]); }
 
   private:

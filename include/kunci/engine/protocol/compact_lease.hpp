@@ -15,7 +15,7 @@
 // A held lease needs little state between two refreshes. These types store that state compactly, so that many
 // leases take little memory.
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The lock key and the token of a lease, in one allocation of exactly their size. A `lock_delay` stands behind them,
 /// so that only the few locks that have one pay for it.
@@ -109,4 +109,4 @@ struct CompactLease {
     TimePoint refresh_at;  ///< `TimePoint::max()`: never.
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

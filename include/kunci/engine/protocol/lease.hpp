@@ -40,9 +40,7 @@
 #include <string_view>
 #include <utility>
 
-namespace kunci::protocol {
-
-using kunci::detail::KnownToken;
+namespace kunci::detail::protocol {
 
 /// One tenure of a lock, from the first command to the last. A state machine: it uses no clock, thread or
 /// socket. Not thread-safe.
@@ -105,7 +103,7 @@ class Lease {
     void restart_with(std::string_view token) {
         KUNCI_ASSERT(phase_ == Phase::idle || phase_ == Phase::acquiring);
         if (quorum_) quorum_->end_round(may_hold_a_key() ? token_.view() : "");
-        token_ = kunci::detail::SmallBytes<40>{token};
+        token_ = SmallBytes<40>{token};
         for (LeaseNode& node : nodes_) node.reset();
         phase_ = Phase::idle;
         KUNCI_ASSERT(check_invariants());
@@ -202,7 +200,7 @@ class Lease {
     void mend_clock_steps(std::optional<Duration> time_of_day) { usual_time_of_day_ = time_of_day; }
 
     /// From now on, `nodes` get an acquire only if the lease needs them. See `ReleaseQueue::backlogged_nodes`.
-    void withhold_acquires_from(kunci::detail::NodeSet nodes) { backlogged_ = nodes; }
+    void withhold_acquires_from(NodeSet nodes) { backlogged_ = nodes; }
 
     /// Call when the outcomes of the requests in flight will never be delivered.
     void forget_requests() {
@@ -217,7 +215,7 @@ class Lease {
     /// drives many leases. It must differ from that of every request whose outcome may still come.
     /// REQUIRES: `now` was read before this call, and the request is sent after it. The lease counts from
     /// `now`.
-    [[nodiscard]] std::optional<Request> next_request(TimePoint now, kunci::detail::NodeSet busy = {},
+    [[nodiscard]] std::optional<Request> next_request(TimePoint now, NodeSet busy = {},
                                                       std::optional<std::uint64_t> id = std::nullopt) {
         on_time(now);
         if (phase_ == Phase::lost || phase_ == Phase::over) return std::nullopt;
@@ -293,13 +291,11 @@ class Lease {
     }
 
     /// The nodes where a release has removed the key, or may have.
-    [[nodiscard]] kunci::detail::NodeSet maybe_released_nodes() const {
-        return nodes_that(&LeaseNode::may_be_released);
-    }
+    [[nodiscard]] NodeSet maybe_released_nodes() const { return nodes_that(&LeaseNode::may_be_released); }
 
     /// The nodes that have refused the last try, and those that have granted it.
-    [[nodiscard]] kunci::detail::NodeSet refusing_nodes() const { return nodes_that(&LeaseNode::voted_no); }
-    [[nodiscard]] kunci::detail::NodeSet granting_nodes() const { return nodes_that(&LeaseNode::voted_yes); }
+    [[nodiscard]] NodeSet refusing_nodes() const { return nodes_that(&LeaseNode::voted_no); }
+    [[nodiscard]] NodeSet granting_nodes() const { return nodes_that(&LeaseNode::voted_yes); }
 
     /// Whether the keys of a failed try are given back. `restart_with` then gives the next try a new token.
     [[nodiscard]] bool tries_in_rounds() const { return quorum_.has_value(); }
@@ -311,7 +307,7 @@ class Lease {
     [[nodiscard]] bool was_vetoed() const { return quorum_ && quorum_->was_vetoed(); }
 
     /// `LeaseTerms::unprobed`, without the nodes that have run a probe since.
-    [[nodiscard]] kunci::detail::NodeSet unprobed() const { return verbs_.unprobed(); }
+    [[nodiscard]] NodeSet unprobed() const { return verbs_.unprobed(); }
 
     /// Why the last operation did not succeed.
     [[nodiscard]] const Verdict& verdict() const { return vote().verdict(nodes_); }
@@ -330,13 +326,13 @@ class Lease {
     [[nodiscard]] const LockKey& key() const { return key_; }
     [[nodiscard]] std::string_view token() const { return token_.view(); }
     [[nodiscard]] const LeaseTerms& terms() const { return terms_; }
-    [[nodiscard]] bool is_shared() const { return kunci::detail::is_shared(token()); }
+    [[nodiscard]] bool is_shared() const { return detail::is_shared(token()); }
 
     /// The token-checked delete of this tenure, for a request with `Request::recall`.
     [[nodiscard]] Command recall_command() const { return LockCommands{key_.view(), token_.view()}.recall(); }
 
     /// The latest time to call `next_request` if no other event occurs. `busy`: as for `next_request`.
-    [[nodiscard]] TimePoint wake_at(kunci::detail::NodeSet busy = {}) const {
+    [[nodiscard]] TimePoint wake_at(NodeSet busy = {}) const {
         TimePoint wake = phase_ == Phase::held ? valid_until() : vote().wake_at();
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
             const LeaseNode& node = nodes_[i];
@@ -363,7 +359,7 @@ class Lease {
         return algo::any_of(nodes_, [](const LeaseNode& node) { return node.key.may_exist(); });
     }
     /// For a release in the background: a persistent one, or `release_at_last`.
-    [[nodiscard]] kunci::detail::NodeSet unreleased_nodes() const {
+    [[nodiscard]] NodeSet unreleased_nodes() const {
         KUNCI_ASSERT(release_.awaits_every_node());
         return nodes_that(&LeaseNode::is_unreleased);
     }
@@ -389,16 +385,15 @@ class Lease {
 
     /// The nodes with work left, if that is only a precaution on each: the release was answered, or the key is not
     /// likely there. Otherwise empty.
-    [[nodiscard]] kunci::detail::NodeSet nodes_of_precaution() const {
+    [[nodiscard]] NodeSet nodes_of_precaution() const {
         const auto is_needed = [](const LeaseNode& node) {
             return node.is_unreleased() && node.key.is_likely();
         };
-        return algo::any_of(nodes_, is_needed) ? kunci::detail::NodeSet{}
-                                               : nodes_that(&LeaseNode::has_remains);
+        return algo::any_of(nodes_, is_needed) ? NodeSet{} : nodes_that(&LeaseNode::has_remains);
     }
 
     /// Whether everything left is on `nodes`, and cannot lock other clients out.
-    [[nodiscard]] bool remains_only_on(kunci::detail::NodeSet nodes) const {
+    [[nodiscard]] bool remains_only_on(NodeSet nodes) const {
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
             if (!nodes.has(i) && nodes_[i].has_remains()) return false;
         }
@@ -413,8 +408,8 @@ class Lease {
     }
 
     /// The `KeyRecord`s of all nodes, packed for a `LockToken`. A request in flight counts as unanswered.
-    [[nodiscard]] kunci::detail::KeyOnNodes key_on_nodes() const {
-        kunci::detail::KeyOnNodes key_on_nodes{.nodes_id = terms_.nodes_id, .ttl = terms_.key_ttl()};
+    [[nodiscard]] KeyOnNodes key_on_nodes() const {
+        KeyOnNodes key_on_nodes{.nodes_id = terms_.nodes_id, .ttl = terms_.key_ttl()};
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
             nodes_[i].key_without_answer().add_to(key_on_nodes, i);
             if (nodes_[i].late_replies.list().empty()) continue;
@@ -448,8 +443,8 @@ class Lease {
     [[nodiscard]] Vote& vote() { return quorum_ ? *quorum_ : one_server_; }
     [[nodiscard]] const Vote& vote() const { return quorum_ ? *quorum_ : one_server_; }
 
-    [[nodiscard]] kunci::detail::NodeSet nodes_that(bool (LeaseNode::*is_so)() const) const {
-        kunci::detail::NodeSet found;
+    [[nodiscard]] NodeSet nodes_that(bool (LeaseNode::*is_so)() const) const {
+        NodeSet found;
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
             if ((nodes_[i].*is_so)()) found.add(i);
         }
@@ -814,7 +809,7 @@ class Lease {
     }
 
     LockKey key_;
-    kunci::detail::SmallBytes<40> token_;
+    SmallBytes<40> token_;
     LeaseTerms terms_;
     FencingClaim fencing_{terms_.time_of_day};
     FencingSteps fencing_steps_;
@@ -836,11 +831,11 @@ class Lease {
     Try try_state_ = Try::pending;
     // Invariant: has a result exactly if the phase is `over`.
     Release release_state_ = Release::pending;
-    kunci::detail::NodeSet backlogged_;          // see withhold_acquires_from
+    NodeSet backlogged_;                         // see withhold_acquires_from
     TryTerms try_;                               // of the current try, or else of the last one
     std::optional<Duration> usual_time_of_day_;  // see mend_clock_steps
     TimePoint resume_until_ = TimePoint::max();
     std::uint64_t last_id_ = 0;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -29,7 +29,7 @@
 // any other outcome the lease is built and catches up (`catch_up`). So every other decision is the lease's.
 // tests/unit/protocol/shortcuts_test.cpp checks that both ways agree.
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The first try of an acquire.
 class PlainAcquire {
@@ -72,7 +72,7 @@ class PlainAcquire {
     }
 
     /// What a `LockToken` knows. REQUIRES: the lock is granted.
-    [[nodiscard]] kunci::detail::KnownToken known_token() const {
+    [[nodiscard]] KnownToken known_token() const {
         KUNCI_ASSERT(granted_at_ < valid_until_);
         return {.valid_until = valid_until_,
                 .taken_until = terms_.taken_until(granted_at_),
@@ -151,8 +151,7 @@ struct PlainRefresh {
 struct PlainRelease {
     /// Whether a release at `now` deletes the key at once, and then nothing is left to watch for.
     /// REQUIRES: the lock has one node.
-    [[nodiscard]] static bool fits(const kunci::detail::KeyOnNodes& key_on_nodes, TimePoint taken_until,
-                                   TimePoint now) {
+    [[nodiscard]] static bool fits(const KeyOnNodes& key_on_nodes, TimePoint taken_until, TimePoint now) {
         return key_on_nodes.absent.empty() && key_on_nodes.in_doubt.empty() &&
                key_on_nodes.asked_again.empty() && now >= taken_until;
     }
@@ -183,4 +182,4 @@ void catch_up(Machine& machine, TimePoint sent_at, const Outcome* outcome, TimeP
     if (request && outcome != nullptr) machine.on_outcome(request->node, request->id, *outcome, now);
 }
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -20,7 +20,7 @@
 #include <optional>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// One tenure from the holder's point of view: it is granted, refreshed, ended by the holder or lost, and
 /// cleaned up. A state machine on top of a `Lease`: it uses no clock, thread or socket. While it is held, it
@@ -57,10 +57,10 @@ class Tenure {
 
     /// Like `Lease::next_request`, but returns requests only while the tenure is held. `time_of_day`: see
     /// `Lease::mend_clock_steps`. `backlogged`: see `Lease::withhold_acquires_from`.
-    [[nodiscard]] std::optional<Request> next_request(TimePoint now, kunci::detail::NodeSet busy = {},
+    [[nodiscard]] std::optional<Request> next_request(TimePoint now, NodeSet busy = {},
                                                       std::optional<std::uint64_t> id = std::nullopt,
                                                       std::optional<Duration> time_of_day = std::nullopt,
-                                                      kunci::detail::NodeSet backlogged = {}) {
+                                                      NodeSet backlogged = {}) {
         if (!held(now) || is_refreshing_) return std::nullopt;
         if (!lease_ && now >= grant_.refresh_until)
             compact_.refresh_at = TimePoint::max();  // the caller is late
@@ -82,7 +82,7 @@ class Tenure {
     const Verdict* on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
         on_time(now);
         if (std::exchange(is_refreshing_, false) && !lease_ && end_plain_refresh(id, outcome, now))
-            return &kunci::detail::immortal<Refreshed<OnDemand>>();
+            return &immortal<Refreshed<OnDemand>>();
         if (!lease_) return nullptr;
         const Verdict* verdict = lease_->on_outcome(node, id, outcome, now);
         on_time(now);
@@ -91,7 +91,7 @@ class Tenure {
         return in_vain ? nullptr : verdict;
     }
 
-    [[nodiscard]] TimePoint wake_at(kunci::detail::NodeSet busy = {}) const {
+    [[nodiscard]] TimePoint wake_at(NodeSet busy = {}) const {
         if (lease_) return lease_->wake_at(busy);
         const TimePoint end = compact_.key.certain_until();
         return busy.has(0) || is_refreshing_ ? end : std::min(end, compact_.refresh_at);
@@ -99,7 +99,7 @@ class Tenure {
 
     /// When to call `next_request` again. Empty if the tenure is over. A refresh that is due at a busy node is
     /// retried after an interval, because nothing signals when the node is free again.
-    [[nodiscard]] std::optional<TimePoint> next_refresh_at(TimePoint now, kunci::detail::NodeSet busy) const {
+    [[nodiscard]] std::optional<TimePoint> next_refresh_at(TimePoint now, NodeSet busy) const {
         if (!is_held()) return std::nullopt;
         if (busy.empty()) return wake_at();
         const TimePoint again = saturating_add(now, grant_.terms().refresh_retry_interval());
@@ -331,9 +331,9 @@ class Tenure {
     [[nodiscard]] const Grant& grant() const noexcept { return grant_; }
 
     /// See `Lease::key_on_nodes`.
-    [[nodiscard]] kunci::detail::KeyOnNodes key_on_nodes() const {
+    [[nodiscard]] KeyOnNodes key_on_nodes() const {
         if (lease_) return lease_->key_on_nodes();
-        kunci::detail::KeyOnNodes key_on_nodes{.ttl = grant_.key_ttl()};
+        KeyOnNodes key_on_nodes{.ttl = grant_.key_ttl()};
         compact_.key.add_to(key_on_nodes, 0);
         return key_on_nodes;
     }
@@ -381,7 +381,7 @@ class Tenure {
         }
         try {
             auto lease = std::make_unique<Lease>(grant_, plain.lease_before());
-            catch_up(*lease, plain.sent_at, nullptr, now, kunci::detail::NodeSet{}, id);
+            catch_up(*lease, plain.sent_at, nullptr, now, NodeSet{}, id);
             lease_ = std::move(lease);
         } catch (const std::bad_alloc&) {
             compact_.refresh_at = saturating_add(now, grant_.terms().refresh_retry_interval());
@@ -448,4 +448,4 @@ class Tenure {
     bool end_is_taken_ = false;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

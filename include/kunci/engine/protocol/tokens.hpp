@@ -15,9 +15,7 @@
 #include <algorithm>
 #include <utility>
 
-namespace kunci::protocol {
-
-using kunci::detail::KnownToken;
+namespace kunci::detail::protocol {
 
 /// What the token of a held lease knows.
 [[nodiscard]] inline KnownToken known_token_of(const Lease& lease) {
@@ -33,7 +31,7 @@ using kunci::detail::KnownToken;
 /// The token of a guard. It leaves out what may change while the lease is held.
 [[nodiscard]] inline LockToken token_of(const Grant& grant, TimePoint valid_until) {
     LockToken token{LockKey::from_complete(grant.name.key()), grant.name.token(), valid_until};
-    KnownToken& known = kunci::detail::TokenAccess::known(token);
+    KnownToken& known = TokenAccess::known(token);
     known.fencing_token = grant.fencing_token.value();
     known.taken_until = grant.taken_until;
     known.first_ttl = grant.ttl;
@@ -46,7 +44,7 @@ using kunci::detail::KnownToken;
 [[nodiscard]] inline LockToken share_token_of(Tenure& tenure) {
     LockToken token = token_of(tenure.grant(), tenure.valid_until());
     tenure.share_token();
-    kunci::detail::TokenAccess::known(token).key_on_nodes = tenure.key_on_nodes();
+    TokenAccess::known(token).key_on_nodes = tenure.key_on_nodes();
     return token;
 }
 
@@ -54,7 +52,7 @@ using kunci::detail::KnownToken;
 /// retrying until then.
 inline void learn_from_release(KnownToken& token, const Result& result) {
     if (!result.failure) return token.note_released();
-    const kunci::detail::NodeSet nodes = result.failure->may_have_released;
+    const NodeSet nodes = result.failure->may_have_released;
     const bool is_same_order = result.failure->nodes_id == token.key_on_nodes.nodes_id;
     token.key_on_nodes.release_in_doubt =
         token.key_on_nodes.release_in_doubt | (is_same_order ? nodes : nodes.all_if_any());
@@ -63,7 +61,7 @@ inline void learn_from_release(KnownToken& token, const Result& result) {
 /// Updates `token` with the results of a refresh, even if the refresh failed as a whole. If any node refused,
 /// the old `valid_until` is no longer trusted: it may have relied on that node.
 inline void learn_from_refresh(KnownToken& token, const Lease& lease, TimePoint now) {
-    const kunci::detail::KeyOnNodes before = std::exchange(token.key_on_nodes, lease.key_on_nodes());
+    const KeyOnNodes before = std::exchange(token.key_on_nodes, lease.key_on_nodes());
     token.key_on_nodes.ttl = std::max(token.key_on_nodes.ttl, before.ttl);
     token.key_on_nodes.release_in_doubt = before.for_nodes(token.key_on_nodes.nodes_id).release_in_doubt;
     const bool is_over = lease.try_state() == LeaseTry::refused;
@@ -75,4 +73,4 @@ inline void learn_from_refresh(KnownToken& token, const Lease& lease, TimePoint 
     token.valid_until = std::max(token.valid_until, lease.valid_until());
 }
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

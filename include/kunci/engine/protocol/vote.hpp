@@ -13,7 +13,7 @@
 
 #include <cstdint>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Turns the replies of a lease's nodes into the results of the lease. This class does so for one server,
 /// whose reply is the result. `QuorumVote` overrides it for a Redlock.
@@ -86,10 +86,9 @@ class Vote {
     /// Whether the acquire has used no other token before.
     [[nodiscard]] virtual bool has_first_token() const { return true; }
     /// Adds to `key_on_nodes` on which nodes the key is certain.
-    virtual void add_certainty(kunci::detail::KeyOnNodes& /*key_on_nodes*/,
-                               const LeaseNodes& /*nodes*/) const {}
+    virtual void add_certainty(KeyOnNodes& /*key_on_nodes*/, const LeaseNodes& /*nodes*/) const {}
     /// How far a node's clock may be from a proposed fencing token, for the node to accept the proposal.
     [[nodiscard]] virtual Duration fencing_tolerance() const { return Duration::zero(); }
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -7,7 +7,7 @@
 // The scripts by which a `LockAdmin` identifies a tenure, and breaks it. Those that an exclusive lock needs write their
 // key as KEYS[1] in each call, because some proxies refuse any other script.
 
-namespace kunci::scripts {
+namespace kunci::detail::scripts {
 
 // NOLINTBEGIN(*-avoid-c-arrays): `joined` needs the sizes
 
@@ -141,4 +141,4 @@ return math.floor(longest)
 inline constexpr Script break_group{
     break_group_text, "d5c72633bc40e52785526d25ce7bbb71b9d04af0", 1, {Reply::Kind::integer}};
 
-}  // namespace kunci::scripts
+}  // namespace kunci::detail::scripts

@@ -6,7 +6,7 @@
 // The scripts for fencing tokens. Lua numbers represent integers below 2^53 exactly. The scripts format them
 // with '%.0f', because Lua's default format would give 1.7e+15. They spell keys as those of lock_scripts.hpp do.
 
-namespace kunci::scripts {
+namespace kunci::detail::scripts {
 
 // NOLINTBEGIN(*-avoid-c-arrays): `joined` needs the sizes
 
@@ -139,4 +139,4 @@ return {1}
 inline constexpr Script fenced_set{
     fenced_set_text, "5f99b5d29b8dc2f022ea48f9dd2065e3758ff66d", 2, {Reply::Kind::array}};
 
-}  // namespace kunci::scripts
+}  // namespace kunci::detail::scripts

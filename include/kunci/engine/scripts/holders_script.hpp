@@ -4,7 +4,7 @@
 #include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/engine/scripts/script.hpp>
 
-namespace kunci::scripts {
+namespace kunci::detail::scripts {
 
 inline constexpr auto holders_text = joined(
     R"lua(-- KEYS: the lock; then, or both missing, the sorted set and the hash of its queue
@@ -86,4 +86,4 @@ return {limit, is_counted and waiters or -1, #tally.list + unseen, tally.reserve
 inline constexpr Script holders{
     holders_text, "1428b0fc36e6d6c19c6dbf7b03291539841eb98b", 3, {Reply::Kind::array}};
 
-}  // namespace kunci::scripts
+}  // namespace kunci::detail::scripts

@@ -12,7 +12,7 @@
 // A script that grants or extends a lock writes even if the TTL is long enough already. From Redis 7.2 on, a
 // WAIT behind it would otherwise succeed at once, whatever the replicas have.
 
-namespace kunci::scripts {
+namespace kunci::detail::scripts {
 
 // NOLINTBEGIN(*-avoid-c-arrays): `joined` needs the sizes
 
@@ -153,4 +153,4 @@ return redis.call('pexpire', KEYS[1], keep_for)
     1,
     {Reply::Kind::integer}};
 
-}  // namespace kunci::scripts
+}  // namespace kunci::detail::scripts

@@ -19,12 +19,11 @@
 // The scripts run on Lua 5.1, and on Dragonfly's Lua 5.4. There, `math.min` and `math.max` convert no string, and a
 // float in a reply becomes a string. So a number that may be a float is returned through `math.floor`.
 
-namespace kunci::scripts {
+namespace kunci::detail::scripts {
 
 /// A Lua script and the SHA-1 digest under which the server caches it.
 struct Script {
-    constexpr Script(std::string_view lua, std::string_view digest, int key_count,
-                     kunci::detail::ReplyKinds kinds)
+    constexpr Script(std::string_view lua, std::string_view digest, int key_count, ReplyKinds kinds)
         : text{lua}, sha1{digest}, replies{kinds}, keys{static_cast<char>('0' + key_count)} {
         KUNCI_ASSERT(key_count >= 1 && key_count <= 9);
         char* at = by_digest.data();
@@ -38,7 +37,7 @@ struct Script {
     /// `lua`: the result of `joined`.
     template <std::size_t size>
     constexpr Script(const std::array<char, size>& lua, std::string_view digest, int key_count,
-                     kunci::detail::ReplyKinds kinds)
+                     ReplyKinds kinds)
         : Script{std::string_view{lua.data(), size}, digest, key_count, kinds} {}
 
     /// `argument`: the first one of EVAL or EVALSHA.
@@ -48,7 +47,7 @@ struct Script {
 
     std::string_view text;
     std::string_view sha1;
-    kunci::detail::ReplyKinds replies;
+    ReplyKinds replies;
     char keys;                         ///< The number of keys, as an ASCII digit.
     std::array<char, 67> by_digest{};  ///< The EVALSHA command up to the first key, in wire format.
 };
@@ -95,8 +94,7 @@ enum class Form { digest, text };
 /// Returns the start of a command that runs `script` on `key_count` keys. The caller adds the keys, then the other
 /// arguments.
 [[nodiscard]] inline Command call(const Script& script, Form form, int key_count) {
-    Command command =
-        kunci::detail::command_with_replies(form == Form::digest ? "EVALSHA" : "EVAL", script.replies);
+    Command command = command_with_replies(form == Form::digest ? "EVALSHA" : "EVAL", script.replies);
     command.add(form == Form::digest ? script.sha1 : script.text).add(key_count);
     return command;
 }
@@ -106,8 +104,8 @@ enum class Form { digest, text };
     Command command = form == Form::digest
                           ? Command::formatted({script.by_digest.data(), script.by_digest.size()}, 3)
                           : call(script, form, script.keys - '0');
-    kunci::detail::annotations_of(command).replies = script.replies;
+    annotations_of(command).replies = script.replies;
     return command;
 }
 
-}  // namespace kunci::scripts
+}  // namespace kunci::detail::scripts

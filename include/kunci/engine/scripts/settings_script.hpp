@@ -2,7 +2,7 @@
 
 #include <kunci/engine/scripts/script.hpp>
 
-namespace kunci::scripts {
+namespace kunci::detail::scripts {
 
 /// Reads the server's settings for eviction. A plain INFO is only the second choice: a proxy may close the connection at it, and it
 /// has no key by which a cluster could find the master. It asks for the right first, to keep the server's ACL LOG
@@ -24,4 +24,4 @@ return info:match('\nmaxmemory_policy:([%w-]+)') or ''
     1,
     {Reply::Kind::string, Reply::Kind::integer}};
 
-}  // namespace kunci::scripts
+}  // namespace kunci::detail::scripts

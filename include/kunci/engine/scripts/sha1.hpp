@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <string_view>
 
-namespace kunci::scripts {
+namespace kunci::detail::scripts {
 
 /// Returns the SHA-1 digest (RFC 3174) of `text` as 40 hexadecimal digits. Redis identifies scripts by this
 /// digest. Usable at compile time. It serves to identify texts, not for security.
@@ -66,4 +66,4 @@ namespace kunci::scripts {
     return hex;
 }
 
-}  // namespace kunci::scripts
+}  // namespace kunci::detail::scripts

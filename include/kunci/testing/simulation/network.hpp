@@ -352,7 +352,8 @@ class Network {
     }
 
     static void settle(Message& message, Outcome outcome) {
-        protocol::fill_late_reply(kunci::detail::annotations_of(message.command).late_reply, outcome);
+        kunci::detail::protocol::fill_late_reply(kunci::detail::annotations_of(message.command).late_reply,
+                                                 outcome);
         kunci::detail::annotations_of(message.command).late_reply =
             nullptr;  // after a fault, no reply comes any more
         if (message.inbox == nullptr) return;

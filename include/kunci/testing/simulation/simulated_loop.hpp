@@ -100,8 +100,9 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
     }
 
     void report_deadlock(const LockKey& key, std::error_code* error) override {
-        const protocol::Failure failure = protocol::failure_of_deadlock(key.view());
-        static_cast<void>(protocol::report(&failure, error));
+        const kunci::detail::protocol::Failure failure =
+            kunci::detail::protocol::failure_of_deadlock(key.view());
+        static_cast<void>(kunci::detail::protocol::report(&failure, error));
     }
 
     void validate(std::string_view key, const LockOptions& options) const override {

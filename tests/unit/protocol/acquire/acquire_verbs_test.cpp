@@ -11,6 +11,7 @@
 namespace kunci::test {
 namespace {
 
+namespace protocol = kunci::detail::protocol;
 using namespace std::chrono_literals;
 using protocol::LeaseTry;
 using protocol::Verb;

@@ -12,7 +12,7 @@ using namespace std::chrono_literals;
 
 class Admission : public ::testing::Test {
   protected:
-    using Machine = protocol::Admission;
+    using Machine = kunci::detail::protocol::Admission;
 
     /// A command that has ended now, after `took`. Its timeout is a second.
     void end(Machine& machine, const Outcome& outcome, Duration took, std::size_t node = 0) const {

@@ -9,7 +9,7 @@
 #include <stdexcept>
 #include <vector>
 
-namespace kunci::protocol::client_state_test {
+namespace kunci::detail::protocol::client_state_test {
 
 using namespace std::chrono_literals;
 using test::LeaseScript;
@@ -133,4 +133,4 @@ TEST(ClientStateTest, assumes_a_long_ttl_for_a_token_that_was_rebuilt_from_its_s
     EXPECT_EQ(lease.next_request(origin).value().deadline, origin + 1s);
 }
 
-}  // namespace kunci::protocol::client_state_test
+}  // namespace kunci::detail::protocol::client_state_test

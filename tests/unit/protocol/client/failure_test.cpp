@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol::failure_test {
+namespace kunci::detail::protocol::failure_test {
 
 using namespace std::chrono_literals;
 using test::LeaseScript;
@@ -149,4 +149,4 @@ TEST(FailureTest, is_thrown_only_if_the_caller_gave_no_error_code) {
     EXPECT_TRUE(report(Result{.was_ours = true}, nullptr));
 }
 
-}  // namespace kunci::protocol::failure_test
+}  // namespace kunci::detail::protocol::failure_test

@@ -8,6 +8,7 @@
 namespace kunci::test {
 namespace {
 
+namespace protocol = kunci::detail::protocol;
 using namespace std::chrono_literals;
 
 /// Answers as many commands as the window holds, while it is kept full.

@@ -11,7 +11,7 @@
 #include <random>
 #include <vector>
 
-namespace kunci::protocol::timers_test {
+namespace kunci::detail::protocol::timers_test {
 
 using namespace std::chrono_literals;
 
@@ -125,4 +125,4 @@ TEST_F(TimersTest, agree_with_a_simple_model_in_random_steps) {
     }
 }
 
-}  // namespace kunci::protocol::timers_test
+}  // namespace kunci::detail::protocol::timers_test

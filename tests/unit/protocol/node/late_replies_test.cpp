@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol::late_replies_test {
+namespace kunci::detail::protocol::late_replies_test {
 
 using namespace std::chrono_literals;
 using test::LeaseScript;
@@ -148,4 +148,4 @@ TEST(LateRepliesTest, cost_a_single_server_nothing) {
     EXPECT_EQ(kunci::detail::annotations_of(s.request().command).late_reply, nullptr);
 }
 
-}  // namespace kunci::protocol::late_replies_test
+}  // namespace kunci::detail::protocol::late_replies_test

@@ -4,7 +4,7 @@
 
 #include <cstdint>
 
-namespace kunci::protocol::server_facts_test {
+namespace kunci::detail::protocol::server_facts_test {
 
 class ServerFactsTest : public ::testing::Test {
   protected:
@@ -62,4 +62,4 @@ TEST_F(ServerFactsTest, give_evalsha_another_try_in_a_new_session) {
     EXPECT_FALSE(facts_.needs_text());
 }
 
-}  // namespace kunci::protocol::server_facts_test
+}  // namespace kunci::detail::protocol::server_facts_test

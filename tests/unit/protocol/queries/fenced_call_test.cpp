@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-namespace kunci::protocol::fenced_call_test {
+namespace kunci::detail::protocol::fenced_call_test {
 
 using namespace std::chrono_literals;
 using test::LeaseScript;
@@ -111,4 +111,4 @@ TEST(FencedCallTest, throws_the_exception_that_fits_any_other_failure) {
     EXPECT_EQ(thrown_after<ServerError>(Reply::array({Reply::integer(0)})).errc(), Errc::misconfigured);
 }
 
-}  // namespace kunci::protocol::fenced_call_test
+}  // namespace kunci::detail::protocol::fenced_call_test

@@ -6,7 +6,7 @@
 
 #include <chrono>
 
-namespace kunci::protocol::server_settings_test {
+namespace kunci::detail::protocol::server_settings_test {
 
 using namespace std::chrono_literals;
 using test::mentions;
@@ -81,4 +81,4 @@ TEST_F(ServerSettingsTest, blame_slow_sentinels_only_for_an_outage_and_a_short_t
     EXPECT_EQ(settings_.likely_cause_of_loss(0, missing_, 30s), "");
 }
 
-}  // namespace kunci::protocol::server_settings_test
+}  // namespace kunci::detail::protocol::server_settings_test

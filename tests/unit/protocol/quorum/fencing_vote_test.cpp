@@ -27,12 +27,12 @@ using kunci::FencingGate;
 using kunci::FencingToken;
 using kunci::Outcome;
 using kunci::Reply;
-using kunci::protocol::LeaseTerms;
-using kunci::protocol::Request;
-using kunci::protocol::Verb;
+using kunci::detail::protocol::LeaseTerms;
+using kunci::detail::protocol::Request;
+using kunci::detail::protocol::Verb;
 using kunci::test::LeaseScript;
-using Phase = kunci::protocol::Lease::Phase;
-using Try = kunci::protocol::Lease::Try;
+using Phase = kunci::detail::protocol::Lease::Phase;
+using Try = kunci::detail::protocol::Lease::Try;
 
 constexpr LeaseTerms one_node{.ttl = 10s, .fencing = true};
 constexpr LeaseTerms five_with_fencing{.nodes = 5, .ttl = 10s, .fencing = true, .time_of_day = 5h};
@@ -140,7 +140,7 @@ TEST(FencingOnFiveNodes, token_knows_of_a_second_claim_that_has_no_answer) {
     for (const Request& each : later.requests()) {
         later.answer(each, LeaseScript::integer(each.node < 4 ? 1 : 0));
     }
-    EXPECT_EQ(later.lease.release_state(), kunci::protocol::LeaseRelease::released);
+    EXPECT_EQ(later.lease.release_state(), kunci::detail::protocol::LeaseRelease::released);
     EXPECT_TRUE(later.lease.key_on_nodes().in_doubt.has(again[0].node));
 }
 

@@ -12,13 +12,13 @@ using namespace std::chrono_literals;
 
 class NodeHealthTest : public ::testing::Test {
   protected:
-    using Change = protocol::NodeHealth::Change;
+    using Change = kunci::detail::protocol::NodeHealth::Change;
 
     void fail(Errc code) { server_.note_failure(code, group_of(code) == Errc::server_refused, now_); }
     std::optional<Change> news() { return server_.take_change(now_); }
 
     TimePoint now_{1h};
-    protocol::NodeHealth server_;
+    kunci::detail::protocol::NodeHealth server_;
 };
 
 TEST_F(NodeHealthTest, tells_an_outage_once_and_then_its_end) {

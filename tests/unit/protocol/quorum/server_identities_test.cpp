@@ -11,7 +11,7 @@
 #include <stdexcept>
 #include <string>
 
-namespace kunci::protocol::server_identities_test {
+namespace kunci::detail::protocol::server_identities_test {
 
 using namespace std::chrono_literals;
 using test::LeaseScript;
@@ -117,4 +117,4 @@ TEST(ServersTest, share_an_id_only_if_their_addresses_are_known_and_in_the_same_
     EXPECT_EQ(id_of_nodes({"a"}), 0U);
 }
 
-}  // namespace kunci::protocol::server_identities_test
+}  // namespace kunci::detail::protocol::server_identities_test

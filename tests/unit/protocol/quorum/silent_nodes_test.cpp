@@ -9,7 +9,7 @@ namespace {
 
 using namespace std::chrono_literals;
 using kunci::TimePoint;
-using kunci::protocol::SilentNodes;
+using kunci::detail::protocol::SilentNodes;
 
 constexpr TimePoint first_asked{1h};
 

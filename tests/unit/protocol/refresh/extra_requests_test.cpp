@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol::extra_requests_test {
+namespace kunci::detail::protocol::extra_requests_test {
 
 using namespace std::chrono_literals;
 using test::LeaseScript;
@@ -322,4 +322,4 @@ TEST(QuorumHeartbeat, draws_no_regular_refresh_forward) {
     EXPECT_EQ(s.requests().size(), 1U);
 }
 
-}  // namespace kunci::protocol::extra_requests_test
+}  // namespace kunci::detail::protocol::extra_requests_test

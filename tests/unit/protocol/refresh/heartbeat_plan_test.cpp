@@ -8,7 +8,7 @@
 #include <deque>
 #include <vector>
 
-namespace kunci::protocol::heartbeat_plan_test {
+namespace kunci::detail::protocol::heartbeat_plan_test {
 
 using namespace std::chrono_literals;
 using Key = HeartbeatPlan::Key;
@@ -183,4 +183,4 @@ TEST_F(HeartbeatPlanTest, puts_a_second_sweep_off_for_a_second) {
     EXPECT_EQ(swept_, Servers{0});
 }
 
-}  // namespace kunci::protocol::heartbeat_plan_test
+}  // namespace kunci::detail::protocol::heartbeat_plan_test

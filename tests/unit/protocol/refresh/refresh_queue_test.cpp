@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol::refresh_queue_test {
+namespace kunci::detail::protocol::refresh_queue_test {
 
 using namespace std::chrono_literals;
 using kunci::detail::NodeSet;
@@ -161,4 +161,4 @@ TEST(RefreshQueueTest, counts_a_withdrawn_refresh_until_its_outcome_comes) {
     EXPECT_EQ(rig.requests().size(), 1U);
 }
 
-}  // namespace kunci::protocol::refresh_queue_test
+}  // namespace kunci::detail::protocol::refresh_queue_test

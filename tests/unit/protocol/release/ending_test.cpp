@@ -6,7 +6,7 @@
 #include <array>
 #include <span>
 
-namespace kunci::protocol::ending_test {
+namespace kunci::detail::protocol::ending_test {
 
 using Steps = std::span<const EndStep>;
 
@@ -78,4 +78,4 @@ TEST(EndingTest, the_last_steps_stop_everything_themselves_and_wait_for_no_serve
     EXPECT_FALSE(has(Ending::last_steps, EndStep::stop_refreshes));
 }
 
-}  // namespace kunci::protocol::ending_test
+}  // namespace kunci::detail::protocol::ending_test

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol::owed_releases_test {
+namespace kunci::detail::protocol::owed_releases_test {
 
 using namespace std::chrono_literals;
 using test::LeaseScript;
@@ -200,4 +200,4 @@ TEST(OwedReleasesTest, hold_at_least_applies_unless_the_caller_never_got_the_loc
     }
 }
 
-}  // namespace kunci::protocol::owed_releases_test
+}  // namespace kunci::detail::protocol::owed_releases_test

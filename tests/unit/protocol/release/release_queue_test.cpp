@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol::release_queue_test {
+namespace kunci::detail::protocol::release_queue_test {
 
 using namespace std::chrono_literals;
 using test::LeaseScript;
@@ -376,4 +376,4 @@ TEST(FollowUpPaceTest, pauses_four_times_as_long_as_follow_ups_took_up_to_a_limi
     EXPECT_EQ(pace.pauses_until(), sent + 2100ms);
 }
 
-}  // namespace kunci::protocol::release_queue_test
+}  // namespace kunci::detail::protocol::release_queue_test

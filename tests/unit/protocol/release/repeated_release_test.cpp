@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-namespace kunci::protocol::repeated_release_test {
+namespace kunci::detail::protocol::repeated_release_test {
 
 using namespace std::chrono_literals;
 using test::LeaseScript;
@@ -87,4 +87,4 @@ TEST(ReleaseOfARedlock, awaits_the_last_node_if_another_has_lost_its_key) {
     EXPECT_EQ(s.lease.release_state(), LeaseRelease::not_ours);
 }
 
-}  // namespace kunci::protocol::repeated_release_test
+}  // namespace kunci::detail::protocol::repeated_release_test

@@ -8,7 +8,7 @@
 
 #include <cstddef>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Chooses the command that acquires a lock without a fencing token on a node. Its state lasts across tries
 /// and rounds.
@@ -22,7 +22,7 @@ namespace kunci::protocol {
 ///   `min-replicas-to-write` only outside scripts, so it would grant the claim.
 class AcquireVerbs {
   public:
-    explicit AcquireVerbs(kunci::detail::NodeSet unprobed) : unprobed_{unprobed} {}
+    explicit AcquireVerbs(NodeSet unprobed) : unprobed_{unprobed} {}
 
     /// `first`: no round of this acquire has asked the node for the lock.
     [[nodiscard]] Verb next(std::size_t node, const KeyRecord& key, const TryTerms& terms, bool first) const {
@@ -57,12 +57,12 @@ class AcquireVerbs {
         if (unprobed_.size() <= can_miss) unprobed_ = {};
     }
 
-    [[nodiscard]] kunci::detail::NodeSet unprobed() const { return unprobed_; }
+    [[nodiscard]] NodeSet unprobed() const { return unprobed_; }
 
   private:
-    kunci::detail::NodeSet unprobed_;
-    kunci::detail::NodeSet refusing_;
+    NodeSet unprobed_;
+    NodeSet refusing_;
     bool has_met_group_ = false;  // by a probe; the writer then shows its intent
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -13,7 +13,7 @@
 #include <cstdint>
 #include <optional>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Asks for a lock together with a fencing token. A node that grants the lock returns a number that is larger
 /// than any that it has returned or accepted for an earlier tenure.
@@ -61,4 +61,4 @@ class FencingClaim {
     Duration time_of_day_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

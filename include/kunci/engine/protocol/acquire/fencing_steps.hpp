@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Takes a lock with a fencing token while its slot in a cluster is half moved. The lock key and the counter may
 /// be on different nodes then, so each command has only one of them:
@@ -63,4 +63,4 @@ class FencingSteps {
     TimePoint ours_until_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

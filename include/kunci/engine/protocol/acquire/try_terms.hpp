@@ -7,7 +7,7 @@
 #include <optional>
 #include <vector>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// All that a `Lease` is told about one try. The next try inherits none of it. The defaults are those of a caller that
 /// knows of no other client, and exclusion depends on none of the members after `is_last`.
@@ -52,4 +52,4 @@ struct TryTerms {
     bool was_queued = false;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -13,7 +13,7 @@
 #include <cstdint>
 #include <vector>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The kinds of work on an event loop. Each has room of its own, so that none crowds out another.
 enum class Lane : std::uint8_t {
@@ -133,4 +133,4 @@ class Admission {
     bool is_hurried_ = false;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -26,9 +26,7 @@
 
 // How an operation begins: the caller's options are checked, and become the terms of a lease.
 
-namespace kunci::protocol {
-
-using kunci::detail::longest_ttl;
+namespace kunci::detail::protocol {
 
 /// Throws `std::invalid_argument` for a `ttl` that leaves no validity. The message names the shortest TTL that
 /// leaves some.
@@ -76,7 +74,7 @@ inline void check(const LockOptions& options) {
 [[nodiscard]] inline std::int64_t checked_limit(const LockOptions& options, std::size_t nodes) {
     constexpr std::int64_t largest = 1'000'000'000;
     if (!options.limit) {
-        if (nodes == 1 || !options.fencing) return kunci::detail::no_limit;
+        if (nodes == 1 || !options.fencing) return no_limit;
         throw std::invalid_argument(
             "kunci: a Redlock has no fencing token for a shared lock: its servers would not agree on it");
     }
@@ -188,14 +186,14 @@ class ClientState {
     [[nodiscard]] bool hand_off() const { return hand_off_.load(std::memory_order_relaxed); }
     /// The same for the release of `token`.
     [[nodiscard]] bool hand_off(std::string_view token) const {
-        return kunci::detail::is_shared(token) ? may_use_queue_.load(std::memory_order_relaxed) : hand_off();
+        return detail::is_shared(token) ? may_use_queue_.load(std::memory_order_relaxed) : hand_off();
     }
 
     [[nodiscard]] Duration time_of_day() const { return time_of_day_.load(std::memory_order_relaxed); }
 
     /// Whether the release of `token` may begin with a `PlainRelease`.
     [[nodiscard]] bool has_plain_release(const LockToken& token, TimePoint now) const {
-        const KnownToken& known = kunci::detail::TokenAccess::known(token);
+        const KnownToken& known = TokenAccess::known(token);
         return nodes_ == 1 && !known.was_queued &&
                PlainRelease::fits(known.key_on_nodes, known.taken_until, now);
     }
@@ -222,7 +220,7 @@ class ClientState {
         LeaseTerms terms = terms_for(longest_leaving);
         terms.hand_off = terms.was_queued = true;
         Lease lease{LockKey::from_complete(key), name, terms, 0};
-        KnownToken known{.key_on_nodes = {.absent = kunci::detail::NodeSet::all()}};
+        KnownToken known{.key_on_nodes = {.absent = NodeSet::all()}};
         known.key_on_nodes.absent.remove(node);
         lease.release_known(now, saturating_add(now, operation_timeout_), known);
         return lease;
@@ -249,8 +247,8 @@ class ClientState {
 
     /// Only connections with an address must show that they run scripts. Others may lead to a test's model
     /// server, which counts commands.
-    [[nodiscard]] static kunci::detail::NodeSet nodes_to_probe(const Addresses& addresses) {
-        kunci::detail::NodeSet addressed;
+    [[nodiscard]] static NodeSet nodes_to_probe(const Addresses& addresses) {
+        NodeSet addressed;
         for (std::size_t node = 0; node < addresses.size(); ++node) {
             if (!addresses[node].empty()) addressed.add(node);
         }
@@ -258,7 +256,7 @@ class ClientState {
     }
 
     /// Records the nodes that an acquire has `left` unprobed.
-    void note_unprobed(kunci::detail::NodeSet left) {
+    void note_unprobed(NodeSet left) {
         if (left.size() < unprobed_.load(std::memory_order_relaxed).size())
             unprobed_.store(left, std::memory_order_relaxed);
     }
@@ -287,7 +285,7 @@ class ClientState {
     }
 
     [[nodiscard]] KnownToken for_these_nodes(const LockToken& token) const {
-        KnownToken known = kunci::detail::TokenAccess::known(token);
+        KnownToken known = TokenAccess::known(token);
         known.key_on_nodes = known.key_on_nodes.for_nodes(nodes_id_);
         return known;
     }
@@ -305,7 +303,7 @@ class ClientState {
     std::atomic<bool> hand_off_{wants_hand_off_};
     std::atomic<bool> may_use_queue_{true};
     // Relaxed: each value was the result of some acquire. An old one costs a probe that was made already.
-    std::atomic<kunci::detail::NodeSet> unprobed_;
+    std::atomic<NodeSet> unprobed_;
     std::atomic<bool> has_shared_{false};
     std::atomic<bool> has_asked_{false};
     // Relaxed: it guards no other data.
@@ -315,4 +313,4 @@ class ClientState {
     std::atomic<Duration> time_of_day_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

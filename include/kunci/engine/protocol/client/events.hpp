@@ -12,7 +12,7 @@
 
 // What the observer is told. An event refers to the strings that it was made from.
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// An event of the kind `waiting` or `trouble`, without its cause.
 [[nodiscard]] inline Event event_of_wait(Event::Kind kind, std::string_view key, const Caller& caller,
@@ -106,4 +106,4 @@ namespace kunci::protocol {
     return event;
 }
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -19,7 +19,7 @@
 #include <system_error>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Returns the address of a node, or "". It may call the application's connection, and block. So it is called
 /// only if a message needs the address.
@@ -35,7 +35,7 @@ struct Failure {
     std::size_t attempts = 0;
     Error::Nodes nodes = {};
     /// Where this release may have removed the key, whatever `code` is.
-    kunci::detail::NodeSet may_have_released = {};
+    NodeSet may_have_released = {};
     std::uint64_t nodes_id = 0;  ///< See `KeyOnNodes::nodes_id`.
 };
 
@@ -62,7 +62,7 @@ struct Result {
 /// contains it.
 [[nodiscard]] inline std::string words_of_one(const Verdict& said, const AddressOf& address_of) {
     if (!said.in_reply && !said.detail.empty()) return said.detail.str();
-    const std::string words{said.detail.empty() ? kunci::detail::cause_of(said.code) : said.detail.view()};
+    const std::string words{said.detail.empty() ? cause_of(said.code) : said.detail.view()};
     const std::string address = address_of(said.node);
     return address.empty() ? words : "redis at " + address + ": " + words;
 }
@@ -82,7 +82,7 @@ struct Result {
             continue;
         }
         worth_saying |= !each.is_definite() || !each.detail.empty();
-        words += "; " + kunci::detail::without_full_stop(words_of_one(each, address_of));
+        words += "; " + without_full_stop(words_of_one(each, address_of));
     }
     if (!worth_saying) return {};
     return std::to_string(agreed) + " of " + std::to_string(verdict.nodes->size()) + " nodes agreed" + words;
@@ -96,12 +96,12 @@ struct Result {
 /// Adds `cause` to the description of a failed refresh. Both may be empty.
 [[nodiscard]] inline std::string with_likely_cause(const std::string& words, const std::string& cause) {
     if (cause.empty()) return words;
-    return (words.empty() ? "" : kunci::detail::without_full_stop(words) + "; ") + "likely cause: " + cause;
+    return (words.empty() ? "" : without_full_stop(words) + "; ") + "likely cause: " + cause;
 }
 
 /// The message of a `LeaseLost` for work that has outlasted its lock. `cause` may be empty.
 [[nodiscard]] inline std::string words_of_loss(std::string_view key, const std::string& cause) {
-    return "kunci: lost " + kunci::detail::printable(key) + " before the work was done" +
+    return "kunci: lost " + detail::printable(key) + " before the work was done" +
            (cause.empty() ? "" : ": " + cause);
 }
 
@@ -111,8 +111,8 @@ inline constexpr std::string_view words_of_fork = "this process was forked, and 
 /// `doing` is "acquire", "release" or "refresh".
 [[nodiscard]] inline std::string words_of_failure(std::string_view doing, std::string_view key,
                                                   std::string_view why) {
-    return "kunci: cannot " + std::string{doing} + ' ' + kunci::detail::printable(key) + ": " +
-           kunci::detail::without_full_stop(std::string{why});
+    return "kunci: cannot " + std::string{doing} + ' ' + detail::printable(key) + ": " +
+           without_full_stop(std::string{why});
 }
 
 [[nodiscard]] inline Failure failure_of(std::string_view doing, std::string_view key, const Verdict& verdict,
@@ -121,8 +121,7 @@ inline constexpr std::string_view words_of_fork = "this process was forked, and 
                     .detail = words_of(verdict, address_of),
                     .code_word = verdict.code_word.str(),
                     .nodes = outcomes_of(verdict, address_of)};
-    failure.what =
-        words_of_failure(doing, key, failure.detail.empty() ? kunci::detail::cause_of(code) : failure.detail);
+    failure.what = words_of_failure(doing, key, failure.detail.empty() ? cause_of(code) : failure.detail);
     return failure;
 }
 
@@ -181,7 +180,7 @@ inline constexpr std::string_view words_of_fork = "this process was forked, and 
     if (!report.refused() && report.times() > 1) {
         note = "heard " + std::to_string(report.times()) + " times in a row";
     }
-    if (report.last_was_cut_off() && !kunci::detail::is_timeout(report.verdict().code)) {
+    if (report.last_was_cut_off() && !is_timeout(report.verdict().code)) {
         note += std::string{note.empty() ? "" : "; "} + "the last try was cut off by the end of the wait";
     }
     return note.empty() ? note : " (" + note + ')';
@@ -200,8 +199,7 @@ inline constexpr std::string_view words_of_own_lock = "held by this client";
 [[nodiscard]] inline Failure failure_of_cancelled_wait(std::string_view key, const WaitReport& report,
                                                        const HolderFacts& holder,
                                                        const AddressOf& address_of) {
-    Failure failure{.code = Errc::cancelled,
-                    .what = "kunci: gave up waiting for " + kunci::detail::printable(key)};
+    Failure failure{.code = Errc::cancelled, .what = "kunci: gave up waiting for " + detail::printable(key)};
     if (report.times() == 0) return failure;
     failure.nodes = outcomes_of(report.verdict(), address_of);
     if (report.refused()) {
@@ -211,8 +209,7 @@ inline constexpr std::string_view words_of_own_lock = "held by this client";
         failure.detail = words_of(report.verdict(), address_of);
         if (failure.detail.empty()) failure.detail = make_error_code(report.verdict().code).message();
         failure.what +=
-            ", which could not be asked for: " + kunci::detail::without_full_stop(failure.detail) +
-            note_on_wait(report);
+            ", which could not be asked for: " + without_full_stop(failure.detail) + note_on_wait(report);
     }
     return failure;
 }
@@ -226,7 +223,7 @@ inline constexpr std::string_view words_of_own_lock = "held by this client";
         failure.what =
             failure.detail.empty() ? words_of_failure("acquire", key, why) : failure.what + "; " + why;
     };
-    if (kunci::detail::is_semaphore(limit)) {
+    if (detail::is_semaphore(limit)) {
         if (!verdict.others_wait) explain("no permit is free for a limit of " + std::to_string(limit));
         if (holder.is_this_client) failure.what += "; it is also " + std::string{words_of_own_lock};
     } else if (holder.is_this_client) {
@@ -302,4 +299,4 @@ inline constexpr std::string_view words_of_own_lock = "held by this client";
     return report(result.failure ? &*result.failure : nullptr, error) && result.was_ours;
 }
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

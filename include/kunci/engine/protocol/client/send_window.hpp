@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cstddef>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Limits how many background commands are in flight on a connection that callers also use. A state machine:
 /// it uses no clock, thread or socket.
@@ -44,4 +44,4 @@ class SendWindow {
     std::size_t size_ = 1;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

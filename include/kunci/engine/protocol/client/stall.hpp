@@ -5,7 +5,7 @@
 #include <chrono>
 #include <string>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// A time in which an event loop did not run its locks, although they were due. Value type.
 struct Stall {
@@ -25,4 +25,4 @@ struct Stall {
     }
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The pause of a background job after an exception. Memory has run out then, perhaps only briefly.
 inline constexpr Duration pause_after_exception = std::chrono::milliseconds{10};
@@ -180,4 +180,4 @@ class Timers {
     TimePoint alarm_ = TimePoint::min();         // when the poller wakes, or woke, if left alone
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

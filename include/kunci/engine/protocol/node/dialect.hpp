@@ -3,7 +3,7 @@
 #include <atomic>
 #include <cstdint>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The commands with which a server can change a key only if it holds a token.
 enum class Means : std::uint8_t {
@@ -64,4 +64,4 @@ class Dialect {
     std::atomic<bool> prefers_scripts_{false};
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -13,7 +13,7 @@
 #include <string_view>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// One request to one node and its outcome: the request in flight, or else the last one.
 class Exchange {
@@ -100,4 +100,4 @@ class Exchange {
     Verdict verdict_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// What a tenure knows about its lock key on one node, and which of its unanswered commands may still change
 /// that key.
@@ -102,7 +102,7 @@ class KeyRecord {
     void explain_absence(KeyState why) { state_ = why; }
 
     /// Adds this node's state to `key_on_nodes`, for code that continues the tenure without this record.
-    void add_to(kunci::detail::KeyOnNodes& key_on_nodes, std::size_t node) const {
+    void add_to(KeyOnNodes& key_on_nodes, std::size_t node) const {
         if (!is(KeyState::ours)) key_on_nodes.absent.add(node);
         if (is(KeyState::ours) && !is_assumed_) key_on_nodes.confirmed.add(node);
         // Where the key is absent, a doubt stands for an acquire. A refresh can make no key.
@@ -110,7 +110,7 @@ class KeyRecord {
         if (acquires_pending_ > (is(KeyState::ours) ? 0 : 1)) key_on_nodes.asked_again.add(node);
     }
     /// Rebuilds the record for a token that was acquired elsewhere.
-    KeyRecord(const kunci::detail::KeyOnNodes& key_on_nodes, std::size_t node)
+    KeyRecord(const KeyOnNodes& key_on_nodes, std::size_t node)
         : release_pending_{key_on_nodes.release_in_doubt.has(node)} {
         const bool in_doubt = key_on_nodes.in_doubt.has(node);
         if (!key_on_nodes.absent.has(node)) {
@@ -159,4 +159,4 @@ class KeyRecord {
     bool release_pending_ = false;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -14,11 +14,10 @@
 #include <memory>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Call with the outcome of each command. `late_reply` is its annotation, and may be null.
-inline void fill_late_reply(const std::shared_ptr<kunci::detail::LateReply>& late_reply,
-                            const Outcome& outcome) noexcept {
+inline void fill_late_reply(const std::shared_ptr<LateReply>& late_reply, const Outcome& outcome) noexcept {
     if (late_reply && outcome.has_reply()) late_reply->note(outcome.reply());
 }
 
@@ -27,7 +26,6 @@ inline void fill_late_reply(const std::shared_ptr<kunci::detail::LateReply>& lat
 ///
 /// Nothing waits for these replies, and they are no votes. The lease looks at them when it has another outcome.
 class LateReplies {
-    using LateReply = kunci::detail::LateReply;
     using Result = LateReply::Result;
 
   public:
@@ -44,7 +42,7 @@ class LateReplies {
         if (!is_acquire(verb) || (replies_.empty() && key.acquire_pending())) return;
         auto reply = std::make_shared<LateReply>(&interpret);
         replies_.push_back(reply);
-        kunci::detail::annotations_of(command).late_reply = std::move(reply);
+        annotations_of(command).late_reply = std::move(reply);
     }
 
     /// Call with each outcome. A late grant is not enough: an earlier request may have overtaken that acquire. Only the
@@ -79,4 +77,4 @@ class LateReplies {
     bool had_all_ = false;  // all replies had come before the last request was sent
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The backoff between the attempts of a persistent release on one node. The pause doubles each time, up to
 /// the operation timeout and at most one second. It is reset when an outage begins or ends, because commands
@@ -249,4 +249,4 @@ class LeaseNodes {
     std::vector<LeaseNode> many_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

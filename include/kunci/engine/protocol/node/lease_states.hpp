@@ -1,6 +1,6 @@
 #pragma once
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The phase of a tenure.
 enum class LeasePhase {
@@ -26,4 +26,4 @@ enum class HolderIs {
     unaware,  ///< It never got the lease, so `hold_at_least` does not apply.
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -11,7 +11,7 @@
 
 // The parameters of a lease and of the wait for it, and the times that follow from them.
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// What is subtracted from the TTL besides drift. 1 ms is for the server's clock, which counts whole
 /// milliseconds. 1 ms is for servers that expire a key at its last millisecond instead of after it.
@@ -66,7 +66,7 @@ struct LeaseTerms {
     /// first try waits briefly for all replies, which identify the servers. One server ignores it.
     bool first_contact = false;
     /// The nodes that have to show that they run scripts before they are asked for the lock.
-    kunci::detail::NodeSet unprobed = {};
+    NodeSet unprobed = {};
     /// Whether the client takes part in the queue of waiters: it waits there, and its release hands over.
     bool hand_off = false;
     /// Whether the lease's token has had a position in that queue. In a Redlock, only if it had to wait there. Its release
@@ -164,4 +164,4 @@ struct RetryPolicy {
     }
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -11,7 +11,7 @@
 #include <cstdint>
 #include <optional>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The reply of `scripts::queue_up`, which describes the parts.
 struct QueueReply {
@@ -42,4 +42,4 @@ struct QueueReply {
     std::int64_t holder;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -20,7 +20,7 @@
 #include <string>
 #include <string_view>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The position of a node in the configuration, from 0.
 using NodeIndex = std::size_t;
@@ -83,7 +83,7 @@ class LockCommands {
     [[nodiscard, gnu::flatten]] Command set(Duration ttl) const {
         KUNCI_ASSERT(is_whole_ms(ttl));
         Command command = Command::formatted("$3\r\nSET\r\n", 1);
-        kunci::detail::annotations_of(command).replies = replies_of_set;
+        annotations_of(command).replies = replies_of_set;
         command.set_grant_test(&grants_set).add_key(key_).add(token_);
         if (ttl % std::chrono::seconds{1} == Duration::zero()) {
             command.add_formatted("$2\r\nNX\r\n$2\r\nEX\r\n", 2).add(ttl / std::chrono::seconds{1});
@@ -107,7 +107,7 @@ class LockCommands {
                                        Duration retention = default_fencing_retention) const {
         KUNCI_ASSERT(is_whole_ms(ttl));
         Command command = scripts::call(scripts::fenced_claim, form);
-        command.add_key(key_).add_key(kunci::detail::fencing_counter(key_).view());
+        command.add_key(key_).add_key(fencing_counter(key_).view());
         command.set_grant_test(&grants_claim).add(token_).add(in_ms(ttl)).add(least);
         if (most_off) command.add(*most_off / std::chrono::microseconds{1});
         if (!most_off && retention != default_fencing_retention) command.add("");
@@ -122,7 +122,7 @@ class LockCommands {
             scripts::call(scripts::shared_claim, form, (with_queue ? 4 : 1) + (terms.is_fenced ? 1 : 0));
         command.add_key(key_);
         if (with_queue) add_queue(command);
-        if (terms.is_fenced) command.add(kunci::detail::fencing_counter(key_).view());
+        if (terms.is_fenced) command.add(fencing_counter(key_).view());
         command.set_grant_test(&grants_claim).add(token_).add(in_ms(ttl));
         // The script's own words for the modes.
         command.add(terms.wait_mode == WaitMode::waits           ? "waits"
@@ -136,9 +136,7 @@ class LockCommands {
     [[nodiscard]] Command next_number(scripts::Form form, Duration ttl, Duration retention) const {
         KUNCI_ASSERT(is_whole_ms(ttl));
         Command command = scripts::call(scripts::next_number, form);
-        command.set_grant_test(&is_sound_number)
-            .add_key(kunci::detail::fencing_counter(key_).view())
-            .add(in_ms(ttl));
+        command.set_grant_test(&is_sound_number).add_key(fencing_counter(key_).view()).add(in_ms(ttl));
         add_retention(command, retention);
         return command;
     }
@@ -151,7 +149,7 @@ class LockCommands {
         Command command = call(is_shared() ? scripts::shared_refresh : scripts::refresh, form);
         command.set_grant_test(&grants_refresh).add(in_ms(ttl));
         if (expected_end && !is_shared()) command.add(in_ms(*expected_end));
-        if (!has_one_ttl && !is_shared()) kunci::detail::annotations_of(command).needs_script = true;
+        if (!has_one_ttl && !is_shared()) annotations_of(command).needs_script = true;
         command.make_urgent();
         return command;
     }
@@ -205,7 +203,7 @@ class LockCommands {
 
   private:
     static constexpr std::size_t longest_key_with_queue = 4096;
-    static constexpr kunci::detail::ReplyKinds replies_of_set{Reply::Kind::status, Reply::Kind::nil};
+    static constexpr ReplyKinds replies_of_set{Reply::Kind::status, Reply::Kind::nil};
 
     [[nodiscard]] static std::int64_t in_ms(Duration time) { return time / std::chrono::milliseconds{1}; }
 
@@ -221,12 +219,12 @@ class LockCommands {
         if (retention != default_fencing_retention) command.add(in_ms(retention));
     }
 
-    [[nodiscard]] bool is_shared() const { return kunci::detail::is_shared(token_); }
+    [[nodiscard]] bool is_shared() const { return detail::is_shared(token_); }
 
     void add_queue(Command& command) const {
-        command.add(kunci::detail::mark_of_waiters(key_).view())
-            .add(kunci::detail::order_of_waiters(key_).view())
-            .add(kunci::detail::entries_of_waiters(key_).view());
+        command.add(mark_of_waiters(key_).view())
+            .add(order_of_waiters(key_).view())
+            .add(entries_of_waiters(key_).view());
     }
 
     [[nodiscard]] Command call(const scripts::Script& script, scripts::Form form) const {
@@ -252,7 +250,7 @@ class LockCommands {
         if (key_.find('}') == std::string_view::npos) [[likely]] {
             command.add_joined("waiters:{", key_, "}");
         } else {
-            command.add(kunci::detail::mark_of_waiters(key_).view());
+            command.add(mark_of_waiters(key_).view());
         }
         command.add(token_);
         return command;
@@ -262,4 +260,4 @@ class LockCommands {
     std::string_view token_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

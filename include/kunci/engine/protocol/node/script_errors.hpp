@@ -6,7 +6,7 @@
 
 // Recognises the server errors after which a script must be sent as text, or a command cannot be sent at all.
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Whether the server does not know EVALSHA, or this user may not send it. EVAL may still work.
 [[nodiscard]] inline bool refuses_evalsha(std::string_view error) {
@@ -38,4 +38,4 @@ namespace kunci::protocol {
            error.starts_with("unsupported command '") || error == "invalid request";  // both by Envoy
 }
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

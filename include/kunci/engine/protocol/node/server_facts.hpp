@@ -13,7 +13,7 @@
 #include <string>
 #include <string_view>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// What the outcomes of one node show about its server. It uses no clock, thread or socket. Thread-safe.
 class ServerFacts {
@@ -42,7 +42,7 @@ class ServerFacts {
     /// Records an outcome. Returns true for the first reply with a new origin: the node may now be another
     /// server, which lacks our locks.
     [[nodiscard]] bool note(const Outcome& outcome) noexcept {
-        if (detail::is_error(outcome)) [[unlikely]] {
+        if (is_error(outcome)) [[unlikely]] {
             note_error(outcome.reply().text());
             return false;
         }
@@ -91,4 +91,4 @@ class ServerFacts {
     Dialect dialect_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

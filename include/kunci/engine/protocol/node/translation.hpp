@@ -27,7 +27,7 @@
 #include <string_view>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Returns the lock script that `command` calls, or null.
 [[nodiscard]] inline const scripts::Script* script_of(const Command& command) {
@@ -53,8 +53,8 @@ namespace kunci::protocol {
     by_text.set_grant_test(command.grant_test()).add_key(arguments[3]);
     for (std::size_t i = 4; i < command.size(); ++i) by_text.add(arguments[i]);
     if (command.is_urgent()) by_text.make_urgent();
-    kunci::detail::annotations_of(by_text) = kunci::detail::annotations_of(command);
-    kunci::detail::annotations_of(by_text).offered_digest = nullptr;
+    annotations_of(by_text) = annotations_of(command);
+    annotations_of(by_text).offered_digest = nullptr;
     return by_text;
 }
 
@@ -74,7 +74,7 @@ class OwnCommands {
         KUNCI_ASSERT(means != Means::script && means != Means::cas);
         if (means == Means::set_ifeq) return set_if_equal("released").add("PXAT").add(1);  // in 1970
         const char* name = means == Means::delex ? "DELEX" : means == Means::delifeq ? "DELIFEQ" : "CAD";
-        Command command = kunci::detail::command_with_replies(name, {Reply::Kind::integer});
+        Command command = command_with_replies(name, {Reply::Kind::integer});
         command.add_key(key_);
         if (means == Means::delex) command.add("IFEQ");
         command.add(token_);
@@ -84,26 +84,24 @@ class OwnCommands {
     /// Sets value and TTL if the key holds the token. Unlike the scripts, it may shorten the TTL.
     [[nodiscard]] Command replace(Means means, std::string_view value, std::string_view ttl_in_ms) const {
         KUNCI_ASSERT(means == Means::set_ifeq || means == Means::cas);
-        Command command = means == Means::cas
-                              ? kunci::detail::command_with_replies("CAS", {Reply::Kind::integer})
-                                    .add_key(key_)
-                                    .add(token_)
-                                    .add(value)
-                              : set_if_equal(value);
+        Command command =
+            means == Means::cas
+                ? command_with_replies("CAS", {Reply::Kind::integer}).add_key(key_).add(token_).add(value)
+                : set_if_equal(value);
         command.add("PX").add(ttl_in_ms);
         return command;
     }
 
     /// Takes the key if it is free, and replies nil then. Otherwise it replies with the key's value.
     [[nodiscard]] Command take(std::string_view ttl_in_ms) const {
-        Command command = kunci::detail::command_with_replies("SET", {Reply::Kind::nil, Reply::Kind::string});
+        Command command = command_with_replies("SET", {Reply::Kind::nil, Reply::Kind::string});
         command.set_grant_test([](const Reply& reply) { return reply.is(Reply::Kind::nil); });
         return command.add_key(key_).add(token_).add("NX").add("GET").add("PX").add(ttl_in_ms);
     }
 
   private:
     [[nodiscard]] Command set_if_equal(std::string_view value) const {
-        return kunci::detail::command_with_replies("SET", {Reply::Kind::status, Reply::Kind::nil})
+        return command_with_replies("SET", {Reply::Kind::status, Reply::Kind::nil})
             .add_key(key_)
             .add(value)
             .add("IFEQ")
@@ -134,8 +132,7 @@ class Translation {
     /// A command that calls no script is sent as it is. `facts` must outlive this.
     Translation(const Command& original, ServerFacts& facts)
         : original_{original}, facts_{facts}, job_{job_of(original)} {
-        if (facts.knows_evalsha())
-            kunci::detail::annotations_of(original_).offered_digest = digest_of_long_text(original);
+        if (facts.knows_evalsha()) annotations_of(original_).offered_digest = digest_of_long_text(original);
         static_cast<void>(choose());
     }
 
@@ -154,14 +151,14 @@ class Translation {
             note(outcome.fault());
             return true;
         }
-        if (!detail::is_error(outcome)) {
+        if (!is_error(outcome)) {
             dialect().note(means_, true, outcome.origin());
             return means_ == Means::script || translate_reply(outcome);
         }
         const std::string& error = outcome.reply().text();
-        if (kunci::detail::annotations_of(original_).offered_digest != nullptr &&
+        if (annotations_of(original_).offered_digest != nullptr &&
             (wants_script_text(error) || may_refuse_evalsha(error))) {
-            kunci::detail::annotations_of(original_).offered_digest =
+            annotations_of(original_).offered_digest =
                 nullptr;  // a proxy may have sent the text to another server
             return false;
         }
@@ -189,7 +186,7 @@ class Translation {
         const std::string_view script = command[lua];
         if (scripts::release.is_named_by(script))
             return command.size() > ttl ? Job::release_later : Job::release;
-        if (scripts::refresh.is_named_by(script) && !kunci::detail::annotations_of(command).needs_script)
+        if (scripts::refresh.is_named_by(script) && !annotations_of(command).needs_script)
             return Job::refresh;
         return scripts::claim.is_named_by(script) ? Job::claim : Job::other;
     }
@@ -255,7 +252,7 @@ class Translation {
     /// may work.
     [[nodiscard]] bool is_refusal(const std::string& error) const {
         if (means_ == Means::script) return refuses_eval(error);
-        const Errc code = detail::interpret_error(error).code;
+        const Errc code = interpret_error(error).code;
         return code == Errc::acl_denied || code == Errc::misconfigured || rejects_the_form(error);
     }
 
@@ -263,8 +260,7 @@ class Translation {
     /// Proxies have many words for a command that they do not know.
     [[nodiscard]] bool may_be_refusal(const std::string& error) const {
         return job_ == Job::release && means_ != Means::script && !dialect().has_worked(means_) &&
-               !dialect().is_refused(Means::script) &&
-               detail::interpret_error(error).code == Errc::server_refused;
+               !dialect().is_refused(Means::script) && interpret_error(error).code == Errc::server_refused;
     }
 
     [[nodiscard]] bool goes_on_after_refusal(Outcome& outcome) {
@@ -278,11 +274,11 @@ class Translation {
     }
 
     [[nodiscard]] const char* hint() const {
-        if (kunci::detail::annotations_of(original_).needs_script)
+        if (annotations_of(original_).needs_script)
             return " (without scripts, a refresh must repeat the ttl of the acquire that made this "
                    "LockToken)";
         if (scripts::shared_claim.is_named_by(original_[lua])) return " (shared locks need scripts)";
-        return scripts::fenced_claim.is_named_by(original_[lua]) ? kunci::detail::fencing_needs_scripts : "";
+        return scripts::fenced_claim.is_named_by(original_[lua]) ? fencing_needs_scripts : "";
     }
 
     /// Returns false if the claim needs another command.
@@ -331,4 +327,4 @@ class Translation {
     std::string refusal_;     // of the script
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -20,7 +20,7 @@
 #include <string_view>
 #include <vector>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// What a lease asks of one node.
 enum class Verb {
@@ -52,9 +52,9 @@ struct Verdict {
     /// With `failed` and `unknown`: a retry cannot succeed unless the setup changes.
     bool permanent = false;
     /// The message of the server or the operating system.
-    kunci::detail::RareText detail = {};
+    RareText detail = {};
     /// The first word of a server error; otherwise empty.
-    kunci::detail::RareText code_word = {};
+    RareText code_word = {};
     /// With `no` to a claim: the remaining TTL of the holder's key. Empty if it has no expiry.
     std::optional<Duration> holder_ttl = std::nullopt;
     /// With `no` to a claim: a digest of the holder's token, to distinguish holders. 0 if unknown.
@@ -68,7 +68,7 @@ struct Verdict {
     /// With `yes` to a fenced claim: the time since 1970 by the node's clock.
     std::optional<Duration> time_of_day = std::nullopt;
     /// With `yes` to a shared claim: how many more fit in.
-    std::int64_t free_permits = kunci::detail::no_limit;
+    std::int64_t free_permits = no_limit;
     /// With `yes` to a claim: the key was ours already.
     bool was_ours = false;
     /// With `yes` to a release: the lock goes to a waiter, now or after a gap.
@@ -133,8 +133,6 @@ inline constexpr std::int64_t no_key = -2;
     return reply.integer() > 0 && reply.integer() <= static_cast<std::int64_t>(FencingToken::largest);
 }
 
-namespace detail {
-
 [[nodiscard]] inline bool is_error(const Outcome& outcome) {
     return outcome.has_reply() && outcome.reply().is(Reply::Kind::error);
 }
@@ -151,21 +149,17 @@ namespace detail {
                 .code_word = "ERR"};
     }
     if (const auto code = not_executed_error(word)) {
-        return {Verdict::Answer::failed,
-                *code,
-                kunci::detail::is_permanent(*code),
-                text + kunci::detail::hint_for(word),
-                std::string{word},
-                {}};
+        return {Verdict::Answer::failed, *code, detail::is_permanent(*code), text + hint_for(word),
+                std::string{word},       {}};
     }
-    if (const auto* known = kunci::detail::find_phrase(text)) {
+    if (const auto* known = find_phrase(text)) {
         return {.answer = Verdict::Answer::failed,
                 .code = known->code,
-                .permanent = kunci::detail::is_permanent(known->code),
+                .permanent = detail::is_permanent(known->code),
                 .detail = std::string{without_arguments(text)}.append(known->hint),
                 .code_word = std::string{known->code_word}};
     }
-    if (const auto code = kunci::detail::proxy_error(text)) {
+    if (const auto code = proxy_error(text)) {
         const bool is_unsent = group_of(*code) == Errc::unreachable;
         return {.answer = is_unsent ? Verdict::Answer::failed : Verdict::Answer::unknown,
                 .code = *code,
@@ -266,29 +260,27 @@ namespace detail {
         // An unknown error ends a wait, whether it answers a command or the login.
         const bool is_unknown_error = fault.code == Errc::server_refused && !fault.code_word.empty() &&
                                       !not_executed_error(fault.code_word);
-        verdict.permanent = kunci::detail::is_permanent(fault.code) || is_unknown_error;
+        verdict.permanent = detail::is_permanent(fault.code) || is_unknown_error;
     }
     return verdict;
 }
-
-}  // namespace detail
 
 /// Interprets an outcome. This is the only place that decides whether a command may have been executed.
 /// Server text in the verdict never contains `secret`, which is the token. `is_fenced`: the grant of a
 /// claim must come with a number.
 [[nodiscard]] inline Verdict interpret(Verb verb, const Outcome& outcome, std::string_view secret,
                                        bool is_fenced = false) {
-    Verdict verdict = outcome.has_reply() ? detail::interpret_reply(verb, outcome.reply(), is_fenced)
-                                          : detail::interpret_fault(outcome.fault());
+    Verdict verdict = outcome.has_reply() ? interpret_reply(verb, outcome.reply(), is_fenced)
+                                          : interpret_fault(outcome.fault());
     verdict.in_reply = outcome.has_reply();
     if (verdict.in_reply && !verdict.detail.empty()) {
-        verdict.detail = detail::without_secret(verdict.detail.str(), secret);
+        verdict.detail = without_secret(verdict.detail.str(), secret);
         // The word of an unknown error is any text that the server has put first. The other words are kunci's
         // own. Decisions depend on them, so a short token must not change them.
         if (verdict.answer == Verdict::Answer::unknown)
-            verdict.code_word = detail::without_secret(verdict.code_word.str(), secret);
+            verdict.code_word = without_secret(verdict.code_word.str(), secret);
     }
     return verdict;
 }
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

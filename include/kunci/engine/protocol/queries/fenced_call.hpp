@@ -25,7 +25,7 @@
 #include <string_view>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// One read or write of a `FencedStore`. A state machine: it uses no clock, thread or socket. The driver sends
 /// `command()` and passes its outcome to `on_outcome`, until `is_over()`. Not thread-safe.
@@ -53,10 +53,9 @@ class FencedCall {
         if (pings_) return Command{"PING"};
         const scripts::Script& script = value_ ? scripts::fenced_set : scripts::fenced_get;
         Command command = scripts::call(script, form_, checks_lock_key_ ? 4 : 2);
-        command.add_key(key_).add_key(kunci::detail::fenced_mark(key_).view());
+        command.add_key(key_).add_key(fenced_mark(key_).view());
         if (checks_lock_key_) {
-            command.add_key(kunci::detail::fencing_counter(key_).view())
-                .add_key(kunci::detail::fenced_spare_key(key_).view());
+            command.add_key(fencing_counter(key_).view()).add_key(fenced_spare_key(key_).view());
         }
         command.add(token_.value());
         if (value_) command.add(*value_);
@@ -118,33 +117,32 @@ class FencedCall {
     }
 
     [[noreturn]] void refuse(const std::string& with, const std::string& why, FencingToken newest) const {
-        throw FencedOut{"kunci: cannot " + std::string{doing()} + ' ' + kunci::detail::printable(key_) +
-                            " with " + with + ", since " + why,
+        throw FencedOut{"kunci: cannot " + std::string{doing()} + ' ' + detail::printable(key_) + " with " +
+                            with + ", since " + why,
                         newest};
     }
 
     [[nodiscard]] static bool is_lost(const Outcome& outcome) {
         if (!outcome.has_reply()) return outcome.fault().delivery == Fault::Delivery::maybe_executed;
-        return detail::is_error(outcome) && group_of(verdict_of(outcome).code) == Errc::maybe_executed;
+        return is_error(outcome) && group_of(verdict_of(outcome).code) == Errc::maybe_executed;
     }
     [[nodiscard]] static bool may_work_as_text(const Outcome& outcome) {
-        return wants_text(outcome) ||
-               (detail::is_error(outcome) && may_refuse_evalsha(outcome.reply().text()));
+        return wants_text(outcome) || (is_error(outcome) && may_refuse_evalsha(outcome.reply().text()));
     }
     [[nodiscard]] static bool wants_text(const Outcome& outcome) {
-        return detail::is_error(outcome) && wants_script_text(outcome.reply().text());
+        return is_error(outcome) && wants_script_text(outcome.reply().text());
     }
     [[nodiscard]] static bool denies_a_key(const Outcome& outcome) {
-        return detail::is_error(outcome) && server_error_word(outcome.reply().text()) == "NOPERM" &&
+        return is_error(outcome) && server_error_word(outcome.reply().text()) == "NOPERM" &&
                outcome.reply().text().find(" key") != std::string::npos;
     }
 
     /// Interprets an outcome that is not a regular reply of the script.
     [[nodiscard]] static Verdict verdict_of(const Outcome& outcome) {
-        if (!outcome.has_reply()) return detail::interpret_fault(outcome.fault());
-        Verdict verdict = detail::is_error(outcome) && !wants_text(outcome)
-                              ? detail::interpret_any_error(outcome.reply().text())
-                              : detail::unexpected_reply();
+        if (!outcome.has_reply()) return interpret_fault(outcome.fault());
+        Verdict verdict = is_error(outcome) && !wants_text(outcome)
+                              ? interpret_any_error(outcome.reply().text())
+                              : unexpected_reply();
         verdict.in_reply = true;
         verdict.detail = std::string{without_arguments(verdict.detail.str())};
         return verdict;
@@ -160,4 +158,4 @@ class FencedCall {
     std::optional<Outcome> outcome_;  // the last one
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

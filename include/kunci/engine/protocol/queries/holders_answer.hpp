@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// What one node says about the holders of a lock.
 struct HoldersAnswer {
@@ -140,4 +140,4 @@ class HoldersTally {
     std::map<std::string, std::vector<LockHolder>> copies_;  // by digest
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -28,7 +28,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Asks each node who holds a lock. A state machine that is driven like a `Lease`.
 ///
@@ -87,7 +87,7 @@ class HoldersQuery {
             all.back().node = all.size() - 1;
             if (!node.is_open()) ended.push_back(all.back());
         }
-        const auto cause = algo::find(ended, detail::most_frequent_failure(ended), &Verdict::code);
+        const auto cause = algo::find(ended, most_frequent_failure(ended), &Verdict::code);
         Verdict common = cause != ended.end() ? *cause : Verdict{};
         if (all.size() > 1) common.nodes = std::make_shared<const std::vector<Verdict>>(std::move(all));
         return failure_of("read the holders of", key_, common, address_of, common.code);
@@ -115,19 +115,18 @@ class HoldersQuery {
         Command command = scripts::call(scripts::holders, node.form, node.with_queue ? 3 : 1);
         command.add_key(key_);
         if (node.with_queue) {
-            command.add(kunci::detail::order_of_waiters(key_).view())
-                .add(kunci::detail::entries_of_waiters(key_).view());
+            command.add(order_of_waiters(key_).view()).add(entries_of_waiters(key_).view());
         }
         command.add(LockHolders::most_listed);
         return command;
     }
 
     void settle(Node& node, const Outcome& outcome, TimePoint now) {
-        if (outcome.has_reply() && !detail::is_error(outcome)) {
+        if (outcome.has_reply() && !is_error(outcome)) {
             node.verdict = count(node, outcome);
         } else {
-            node.verdict = outcome.has_reply() ? detail::interpret_any_error(outcome.reply().text())
-                                               : detail::interpret_fault(outcome.fault());
+            node.verdict = outcome.has_reply() ? interpret_any_error(outcome.reply().text())
+                                               : interpret_fault(outcome.fault());
             if (now < deadline_ && tries_again(node, outcome)) node.step = Step::due;
         }
         node.verdict.in_reply = outcome.has_reply();
@@ -135,7 +134,7 @@ class HoldersQuery {
 
     [[nodiscard]] Verdict count(Node& node, const Outcome& outcome) {
         std::optional<HoldersAnswer> answer = HoldersAnswer::in(outcome.reply());
-        if (!answer) return detail::unexpected_reply();
+        if (!answer) return unexpected_reply();
         if (outcome.origin() != 0 && algo::find(nodes_, outcome.origin(), &Node::server) != nodes_.end()) {
             return {.answer = Verdict::Answer::failed,
                     .code = Errc::misconfigured,
@@ -164,4 +163,4 @@ class HoldersQuery {
     bool is_over_ = false;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

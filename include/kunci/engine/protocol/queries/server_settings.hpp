@@ -22,7 +22,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// What a client knows of the settings of its servers that cost locks. Decides when to ask for them, and what to say.
 /// It uses no clock, thread or socket. Not thread-safe.
@@ -52,7 +52,7 @@ class ServerSettings {
         if (server >= servers_.size()) servers_.resize(server + 1);
         Server& asked = servers_[server];
         if (asked.is_being_asked || (asked.known_at && *asked.known_at >= new_server_at)) return false;
-        asked.key = kunci::detail::printable(key);
+        asked.key = detail::printable(key);
         asked.is_being_asked = true;
         return true;
     }
@@ -79,14 +79,14 @@ class ServerSettings {
             return;
         }
         const Reply& reply = outcome.reply();
-        if (reply.is(Reply::Kind::error) && !detail::interpret_any_error(reply.text()).permanent)
+        if (reply.is(Reply::Kind::error) && !interpret_any_error(reply.text()).permanent)
             return;  // as LOADING
         // Redis Cloud and Redis Software allow INFO only outside scripts, and evict by default.
         if (reply.is(Reply::Kind::integer) && !std::exchange(asked.needs_plain_info, true)) return;
         asked.known_at = now;
         const std::string_view policy = policy_in(reply, asked.needs_plain_info);
         const bool evicts = !policy.empty() && policy != "noeviction";
-        asked.evicting_policy = evicts ? kunci::detail::printable(policy) : std::string{};
+        asked.evicting_policy = evicts ? detail::printable(policy) : std::string{};
         if (!evicts || std::exchange(has_warned_of_eviction_, true)) return;
         warnings_.push_back(
             {asked.address, "the server of " + asked.key +
@@ -171,4 +171,4 @@ class ServerSettings {
     bool has_warned_of_failover_ = false;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -13,7 +13,7 @@
 #include <optional>
 #include <string_view>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Queries the remaining TTL of the key that has refused us. A state machine that is driven like a `Lease`.
 /// It sends one request to each node, and is done when a quorum has replied.
@@ -26,7 +26,7 @@ class TtlQuery {
     [[nodiscard]] std::optional<Request> next_request(TimePoint /*now*/) {
         if (asked_ == nodes_) return std::nullopt;
         const auto make = [this] {
-            return kunci::detail::command_with_replies("PTTL", {Reply::Kind::integer}).add_key(key_);
+            return command_with_replies("PTTL", {Reply::Kind::integer}).add_key(key_);
         };
         ++asked_;
         return Request{asked_ - 1, asked_, Verb::claim, make, deadline_, false};
@@ -62,4 +62,4 @@ class TtlQuery {
     bool endless_ = false;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -26,7 +26,7 @@
 // as it is, or if it is written back to nodes that do not hold the lock.
 // `tests/stress/simulation/fencing_search.cpp` runs that search on this code.
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The nodes store the number, so a wrong client clock must not push it far ahead of their time.
 inline constexpr Duration fencing_tolerance_of_quorum = std::chrono::milliseconds{500};
@@ -54,4 +54,4 @@ inline constexpr Duration fencing_tolerance_of_quorum = std::chrono::millisecond
     return false;
 }
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -13,7 +13,7 @@
 #include <string>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Decides when one server of a Redlock counts as missed (unavailable), and when to report that. A state
 /// machine: it uses no clock, thread or socket.
@@ -68,9 +68,9 @@ class NodeHealth {
 
   private:
     [[nodiscard]] static std::optional<Verdict> failure_in(const Outcome& outcome) {
-        if (!outcome.has_reply()) return detail::interpret_fault(outcome.fault());
-        if (!detail::is_error(outcome)) return std::nullopt;
-        Verdict verdict = detail::interpret_error(std::string{without_arguments(outcome.reply().text())});
+        if (!outcome.has_reply()) return interpret_fault(outcome.fault());
+        if (!is_error(outcome)) return std::nullopt;
+        Verdict verdict = interpret_error(std::string{without_arguments(outcome.reply().text())});
         if (verdict.is_definite() || verdict.answer == Verdict::Answer::no_script) return std::nullopt;
         verdict.in_reply = true;
         return verdict;
@@ -91,4 +91,4 @@ class NodeHealth {
     bool reported_missed_ = false;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

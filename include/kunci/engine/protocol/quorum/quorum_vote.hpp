@@ -28,7 +28,7 @@
 #include <string_view>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Remembers the failed rounds of an acquire on several nodes. Each has had its own token. Its keys are
 /// released in the background, so the next round may still find one. Such a key does not mean that another
@@ -231,7 +231,7 @@ class QuorumVote final : public Vote {
 
     /// `KeyOnNodes` has one `certain_until` for all nodes. Nodes that were asked at about the same time share the
     /// earliest of their times. A node with a much earlier time does not count as certain.
-    void add_certainty(kunci::detail::KeyOnNodes& key_on_nodes, const LeaseNodes& nodes) const override {
+    void add_certainty(KeyOnNodes& key_on_nodes, const LeaseNodes& nodes) const override {
         key_on_nodes.certain_until = valid_until(nodes);
         const TimePoint earliest = saturating_add(key_on_nodes.certain_until, -validity_ / 16);
         for (std::size_t i = 0; i < nodes.size(); ++i) {
@@ -350,4 +350,4 @@ class QuorumVote final : public Vote {
     bool was_granted_ = true;  // false if the release began while acquiring
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

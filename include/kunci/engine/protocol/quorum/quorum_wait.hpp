@@ -14,7 +14,7 @@
 #include <optional>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Answers the questions of a `Line` that waits for a Redlock. With one server, no answer changes anything. Value type.
 ///
@@ -118,4 +118,4 @@ class QuorumWait {
     Duration pause_in_turn_{0};
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

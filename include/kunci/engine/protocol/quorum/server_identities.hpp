@@ -23,7 +23,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Tracks which server is behind each node, regardless of its address. The identity is learnt again for each
 /// session, because a host name may move to another server. It uses no clock, thread or socket. Not
@@ -122,7 +122,7 @@ class ServerIdentities {
     /// Whether a later `INFO server` may succeed, for example after the server has loaded its data.
     [[nodiscard]] static bool is_temporary_error(const Reply& reply) {
         if (!reply.is(Reply::Kind::error)) return false;
-        if (kunci::detail::proxy_error(reply.text())) return true;
+        if (proxy_error(reply.text())) return true;
         return not_executed_error(server_error_word(reply.text())).value_or(Errc::acl_denied) !=
                Errc::acl_denied;
     }
@@ -152,4 +152,4 @@ class ServerIdentities {
     TimePoint twins_since_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -14,7 +14,7 @@
 
 // What the addresses of a Redlock's servers say, before any of them is contacted.
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The address of each node. An address is empty if the connection provides none.
 using Addresses = std::vector<std::string>;
@@ -61,4 +61,4 @@ inline void check_nodes(const Addresses& addresses) {
     return std::hash<std::string>{}(all) | 1U;  // never 0
 }
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -8,7 +8,7 @@
 #include <array>
 #include <cstddef>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Tracks which nodes do not reply. A node is silent if a request got no reply in time, or if many requests
 /// got none for a while. A silent node gets only one request per pause, so it costs little however much there
@@ -46,7 +46,7 @@ class SilentNodes {
     }
 
     /// Returns the silent nodes.
-    [[nodiscard]] kunci::detail::NodeSet all() const { return silent_; }
+    [[nodiscard]] NodeSet all() const { return silent_; }
 
     /// Whether `node` is silent, and its first request since its last reply is at least `time` old.
     [[nodiscard]] bool is_silent_for(NodeIndex node, Duration time, TimePoint now) const {
@@ -54,8 +54,8 @@ class SilentNodes {
     }
 
     /// Returns the nodes that must get no request now.
-    [[nodiscard]] kunci::detail::NodeSet paused(TimePoint now) const {
-        kunci::detail::NodeSet paused;
+    [[nodiscard]] NodeSet paused(TimePoint now) const {
+        NodeSet paused;
         for_each_paused(now, [&](NodeIndex node) { paused.add(node); });
         return paused;
     }
@@ -87,9 +87,9 @@ class SilentNodes {
     }
 
     Duration pause_;
-    kunci::detail::NodeSet silent_;
-    kunci::detail::NodeSet behind_;  // nodes with too many unanswered requests
-    std::array<Node, kunci::detail::NodeSet::capacity> nodes_;
+    NodeSet silent_;
+    NodeSet behind_;  // nodes with too many unanswered requests
+    std::array<Node, NodeSet::capacity> nodes_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <optional>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Decides when to retry after a split vote, in which several clients tried at once and each got some of the
 /// nodes. The first client to retry gets all nodes. With one server, one of several simultaneous clients
@@ -16,7 +16,7 @@ class SplitVotes {
     /// Call after each try that was not granted. Returns the pause before the retry, if a split vote calls
     /// for one. `time_for_try`: an estimate. `longest`: the limit of the pause.
     [[nodiscard]] std::optional<Duration> note(bool was_split, Duration time_for_try, Duration longest,
-                                               kunci::detail::Jitter& jitter) {
+                                               Jitter& jitter) {
         in_a_row_ = was_split ? in_a_row_ + 1 : 0;
         if (in_a_row_ == 0 || in_a_row_ > most_in_a_row) return std::nullopt;
         // The first time, the cause may be a holder. The replies to the retry will show that.
@@ -31,4 +31,4 @@ class SplitVotes {
     int in_a_row_ = 0;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

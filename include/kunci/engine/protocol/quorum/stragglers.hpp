@@ -6,7 +6,7 @@
 #include <chrono>
 #include <optional>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Decides how long an operation waits for stragglers: the nodes that have not replied when the others have
 /// decided it. A dead node must not delay the caller. So the wait is very short, and longer only if the
@@ -95,4 +95,4 @@ class Stragglers {
     std::optional<TimePoint> wait_until_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -24,11 +24,11 @@
 
 // Functions that combine the replies of a lease's nodes. `quorum` is how many nodes must agree.
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The limit is far above any practical need: each node costs a command per lock, and five nodes already
 /// tolerate two failures.
-inline constexpr std::size_t most_nodes = kunci::detail::NodeSet::capacity - 1;
+inline constexpr std::size_t most_nodes = NodeSet::capacity - 1;
 
 [[nodiscard]] inline std::size_t count_nodes(const LeaseNodes& nodes, bool (LeaseNode::*is)() const) {
     return algo::count_if(nodes, [is](const LeaseNode& node) { return (node.*is)(); });
@@ -39,7 +39,7 @@ inline constexpr std::size_t most_nodes = kunci::detail::NodeSet::capacity - 1;
 }
 
 /// Whether a quorum has voted, or still can, without the nodes `left_out`.
-[[nodiscard]] inline bool has_quorum_without(kunci::detail::NodeSet left_out, const LeaseNodes& nodes) {
+[[nodiscard]] inline bool has_quorum_without(NodeSet left_out, const LeaseNodes& nodes) {
     std::size_t voters = 0;
     for (std::size_t i = 0; i < nodes.size(); ++i) {
         const bool has_failed = nodes[i].answered() && !nodes[i].exchange.is_definite();
@@ -176,8 +176,6 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
     return count_nodes(nodes, &LeaseNode::voted_yes) != 0;
 }
 
-namespace detail {
-
 /// The remaining TTL of the holder that refuses us on the most nodes, if the replies give it. Other keys may
 /// be left over from failed rounds, including our own.
 [[nodiscard]] inline std::optional<Duration> holder_ttl(const std::vector<Verdict>& verdicts) {
@@ -211,8 +209,6 @@ namespace detail {
     return code;
 }
 
-}  // namespace detail
-
 /// Combines the verdicts of several nodes into one that explains why an operation did not succeed.
 [[nodiscard]] inline Verdict common_verdict(const LeaseNodes& nodes, std::size_t quorum) {
     std::vector<Verdict> all;
@@ -225,10 +221,10 @@ namespace detail {
     const auto refused = [](const Verdict& each) { return each.answer == Verdict::Answer::no; };
     const auto failed_permanently = [](const Verdict& each) { return !each.is_definite() && each.permanent; };
     const std::size_t can_miss = nodes.size() - quorum;
-    Verdict common{.code = detail::most_frequent_failure(all)};
+    Verdict common{.code = most_frequent_failure(all)};
     if (algo::count_if(all, refused) > can_miss) {
         common.answer = Verdict::Answer::no;
-        common.holder_ttl = detail::holder_ttl(all);
+        common.holder_ttl = holder_ttl(all);
     }
     const auto first = algo::find(all, common.code, &Verdict::code);
     if (first != all.end()) common.code_word = first->code_word;
@@ -237,4 +233,4 @@ namespace detail {
     return common;
 }
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// No server gets heartbeats more often than this.
 inline constexpr Duration shortest_heartbeat_interval = std::chrono::seconds{1};
@@ -163,4 +163,4 @@ class HeartbeatPlan {
     std::size_t undecided_servers_ = 0;  // those without an old key so far
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

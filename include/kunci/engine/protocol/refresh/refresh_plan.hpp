@@ -14,7 +14,7 @@
 #include <optional>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Schedules the refreshes of a held lease, for each node. A refresh is due `LeaseTerms::refresh_interval()`
 /// after the last successful request was sent, or up to a tenth sooner. A failed refresh is retried soon, for
@@ -166,8 +166,8 @@ class RefreshPlan {
         return if_allowed(std::max(saturating_add(last.sent_at(), gap), saturating_add(now, gap / 2)));
     }
 
-    kunci::detail::Jitter jitter_;
+    Jitter jitter_;
     TimePoint until_ = TimePoint::max();
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

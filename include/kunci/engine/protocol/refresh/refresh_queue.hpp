@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// A held lease as a `RefreshQueue` sees it. No function may block.
 class Refreshable : public Timers<Refreshable>::Entry {
@@ -25,14 +25,13 @@ class Refreshable : public Timers<Refreshable>::Entry {
     virtual ~Refreshable() = default;
 
     /// Returns the next refresh to send, if one is due. See `Lease::next_request`.
-    [[nodiscard]] virtual std::optional<Request> next_refresh(TimePoint now, kunci::detail::NodeSet busy,
+    [[nodiscard]] virtual std::optional<Request> next_refresh(TimePoint now, NodeSet busy,
                                                               std::uint64_t id) = 0;
     /// Receives the outcome of a refresh.
     virtual void on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome,
                             TimePoint now) noexcept = 0;
     /// Returns when to call `next_refresh` again, or nothing if no more refreshes will follow.
-    [[nodiscard]] virtual std::optional<TimePoint> next_refresh_at(TimePoint now,
-                                                                   kunci::detail::NodeSet busy) noexcept = 0;
+    [[nodiscard]] virtual std::optional<TimePoint> next_refresh_at(TimePoint now, NodeSet busy) noexcept = 0;
 };
 
 /// Refreshes any number of leases as one state machine, which is driven like a `Lease`. Decides how many
@@ -133,7 +132,7 @@ class RefreshQueue {
     std::map<std::uint64_t, Refresh> in_flight_;  // by request id
     std::uint64_t next_id_ = 1;
     std::vector<std::size_t> count_of_node_;  // refreshes in flight
-    kunci::detail::NodeSet busy_;             // nodes with `max_in_flight` refreshes
+    NodeSet busy_;                            // nodes with `max_in_flight` refreshes
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

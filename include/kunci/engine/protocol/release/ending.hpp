@@ -6,7 +6,7 @@
 
 // The order in which a guard's tenure ends. Each step starts when the one before it is complete.
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 enum class EndStep : std::uint8_t {
     /// Starts to notify the holder of a loss. The timer would do that, but it is about to be stopped.
@@ -60,4 +60,4 @@ struct Ending {
                                                 EndStep::stop_timer, EndStep::abandon, EndStep::give_back};
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Limits the share of the connection that follow-up releases take. Such a release is sent again after
 /// its reply, in case an earlier command arrives late. Follow-ups are only a precaution, and callers share
@@ -35,4 +35,4 @@ class FollowUpPace {
     TimePoint last_ended_ = TimePoint::min();
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <chrono>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Decides how long the end of a client waits for the releases that nobody awaits. It uses no clock, thread or
 /// socket. Not thread-safe.
@@ -56,4 +56,4 @@ class LastWait {
     TimePoint last_try_ends_at_ = TimePoint::max();
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -19,7 +19,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The releases that a client still owes, with what may be on which node. It uses no clock, thread or socket.
 /// Not thread-safe.
@@ -85,9 +85,8 @@ class OwedReleases {
     [[nodiscard]] std::uint64_t additions() const { return additions_; }
 
     /// Returns the nodes that have yet to answer a release of `key`, of the first `additions` leases.
-    [[nodiscard]] kunci::detail::NodeSet owed_on(std::string_view key,
-                                                 std::uint64_t additions = UINT64_MAX) const {
-        kunci::detail::NodeSet nodes;
+    [[nodiscard]] NodeSet owed_on(std::string_view key, std::uint64_t additions = UINT64_MAX) const {
+        NodeSet nodes;
         for (auto each = unanswered_.lower_bound(View{key, {}}); is_of(key, each) && nodes.size() < nodes_;
              ++each) {
             if (each->second.addition <= additions) nodes = nodes | each->second.nodes;
@@ -97,7 +96,7 @@ class OwedReleases {
 
     /// Calls `use(entry)` for each lease of `key` whose release some of `nodes` have yet to answer.
     /// REQUIRES: all leases are in the queue: none is new, and `finish` was called for each that has left.
-    void for_each_owed_on(std::string_view key, kunci::detail::NodeSet nodes, const auto& use) const {
+    void for_each_owed_on(std::string_view key, NodeSet nodes, const auto& use) const {
         KUNCI_ASSERT(!has_new());
         for (auto each = unanswered_.lower_bound(View{key, {}}); is_of(key, each); ++each) {
             if (each->second.nodes.meets(nodes)) use(*each->second.entry);
@@ -109,7 +108,7 @@ class OwedReleases {
         std::vector<std::int64_t> digests;
         for (auto each = unanswered_.lower_bound(View{key, {}}); is_of(key, each); ++each) {
             const std::string& token = each->first.second;
-            if (!kunci::detail::is_shared(token) && each->second.nodes.has(node))
+            if (!detail::is_shared(token) && each->second.nodes.has(node))
                 digests.push_back(scripts::holder_digest(token));
         }
         return digests;
@@ -125,15 +124,15 @@ class OwedReleases {
 
     /// The sets of `KeyOnNodes` that decide which releases are sent.
     struct Knowledge {
-        kunci::detail::NodeSet absent;
-        kunci::detail::NodeSet in_doubt;
-        kunci::detail::NodeSet asked_again;
+        NodeSet absent;
+        NodeSet in_doubt;
+        NodeSet asked_again;
 
         friend bool operator==(const Knowledge&, const Knowledge&) = default;
     };
     struct Owed {
-        Knowledge knowledge;           // when it was added
-        kunci::detail::NodeSet nodes;  // see `Lease::unreleased_nodes`
+        Knowledge knowledge;  // when it was added
+        NodeSet nodes;        // see `Lease::unreleased_nodes`
         TimePoint added_at;
         std::uint64_t addition;
         ReleaseSchedule::Entry* entry;
@@ -143,7 +142,7 @@ class OwedReleases {
     [[nodiscard]] static View view_of(const Lease& lease) { return {lease.key().view(), lease.token()}; }
 
     [[nodiscard]] static Knowledge knowledge_of(const Lease& lease) {
-        const kunci::detail::KeyOnNodes key_on_nodes = lease.key_on_nodes();
+        const KeyOnNodes key_on_nodes = lease.key_on_nodes();
         return {key_on_nodes.absent, key_on_nodes.in_doubt, key_on_nodes.asked_again};
     }
 
@@ -165,4 +164,4 @@ class OwedReleases {
     ReleaseSchedule::Leases new_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -9,7 +9,7 @@
 #include <chrono>
 #include <optional>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The rules for releasing a lease: what a reply to a release means, and when to retry.
 class ReleasePlan {
@@ -123,4 +123,4 @@ class ReleasePlan {
     bool is_last_ = false;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

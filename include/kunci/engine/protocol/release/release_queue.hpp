@@ -23,7 +23,7 @@
 #include <optional>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Sends the releases of `OwedReleases`. It drives all leases as one state machine, so that a node that does
 /// not reply delays no other node. It is driven like a `Lease`, and uses no clock, thread or socket. Not
@@ -103,7 +103,7 @@ class ReleaseQueue {
     }
 
     /// Sends the unanswered releases of a lease next. `nodes` have just replied to a caller that wants its key.
-    void put_first(Entry& entry, kunci::detail::NodeSet nodes, TimePoint now) {
+    void put_first(Entry& entry, NodeSet nodes, TimePoint now) {
         for (NodeIndex node = 0; node < entry.second.terms().nodes; ++node) {
             if (nodes.has(node)) note_answer(node, now);
         }
@@ -130,8 +130,8 @@ class ReleaseQueue {
 
     /// Returns the silent nodes that should get no more acquires until they reply. A quorum goes on without them at full
     /// speed, and each acquire would add a lease that cannot be dropped.
-    [[nodiscard]] kunci::detail::NodeSet backlogged_nodes(TimePoint now) const {
-        kunci::detail::NodeSet found;
+    [[nodiscard]] NodeSet backlogged_nodes(TimePoint now) const {
+        NodeSet found;
         for (NodeIndex node = 0; node < nodes_; ++node) {
             if (leases_.unreleased_on(node) >= most_for_silent_nodes &&
                 silent_.is_silent_for(node, shortest_stall, now))
@@ -262,7 +262,7 @@ class ReleaseQueue {
 
     /// See `most_per_pause`. The shortest backlog of `nodes` counts, so that no node delays another. A silent node is
     /// still asked once a second.
-    [[nodiscard]] Duration skipped_pauses(kunci::detail::NodeSet nodes) const {
+    [[nodiscard]] Duration skipped_pauses(NodeSet nodes) const {
         std::size_t backlog = nodes.empty() ? 0 : leases_.size();
         for (NodeIndex node = 0; node < nodes_; ++node) {
             if (nodes.has(node)) backlog = std::min(backlog, leases_.unreleased_on(node));
@@ -316,14 +316,14 @@ class ReleaseQueue {
         silent_.note_answer(node, now);
         if (!was_paused) return;
         // Twice, because the backlog may have been longer when they were scheduled.
-        const Duration skipped = 2 * skipped_pauses(kunci::detail::NodeSet::of(node));
+        const Duration skipped = 2 * skipped_pauses(NodeSet::of(node));
         for_each_due(saturating_add(now, pause_of_silent_node() + skipped), most_per_pause, now,
                      [](Lease&) {});
     }
 
     /// Returns the nodes that get no request now. A single server is never paused, because it delays no
     /// other. No node is paused in the last round, which is every lease's last chance.
-    [[nodiscard]] kunci::detail::NodeSet paused(TimePoint now) const {
+    [[nodiscard]] NodeSet paused(TimePoint now) const {
         if (is_one_server() || is_stopping() || is_hurried_) return {};
         return silent_.paused(now);
     }
@@ -387,4 +387,4 @@ class ReleaseQueue {
     bool is_hurried_ = false;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

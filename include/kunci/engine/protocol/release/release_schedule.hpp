@@ -15,7 +15,7 @@
 #include <tuple>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Whether `lease` has an unanswered release, and keys that may keep the lock from other clients.
 [[nodiscard]] inline bool blocks_others(const Lease& lease) {
@@ -32,8 +32,8 @@ class ReleaseSchedule {
         // What the lease said when it was last scheduled:
         bool only_follow_ups = false;
         bool blocks_others = false;
-        kunci::detail::NodeSet unreleased = {};
-        kunci::detail::NodeSet precautions = {};
+        NodeSet unreleased = {};
+        NodeSet precautions = {};
 
         friend bool operator<(const Position& a, const Position& b) {
             return std::tie(a.only_follow_ups, a.due, a.number) <
@@ -128,8 +128,8 @@ class ReleaseSchedule {
     Leases leases_;
     std::size_t blocking_ = 0;  // the number of positions with `blocks_others`
     // For each node, the number of positions that have it in the set of the same name.
-    std::array<std::size_t, kunci::detail::NodeSet::capacity> unreleased_{};
-    std::array<std::size_t, kunci::detail::NodeSet::capacity> precautions_{};
+    std::array<std::size_t, NodeSet::capacity> unreleased_{};
+    std::array<std::size_t, NodeSet::capacity> precautions_{};
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

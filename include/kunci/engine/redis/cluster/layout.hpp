@@ -14,7 +14,7 @@
 #include <string>
 #include <vector>
 
-namespace kunci::cluster {
+namespace kunci::detail::cluster {
 
 /// What one reply to CLUSTER SLOTS says, with each node once. Value type.
 struct Layout {
@@ -73,7 +73,7 @@ struct Layout {
     [[nodiscard]] bool is_complete() const noexcept {
         int served = 0;
         for (const Span& each : spans) served += each.last - each.first + 1;
-        return served == kunci::detail::hash_slots;
+        return served == hash_slots;
     }
 
     /// Whether both have a node in common. True if either has no IDs, because then nobody can tell.
@@ -106,4 +106,4 @@ struct Layout {
     }
 };
 
-}  // namespace kunci::cluster
+}  // namespace kunci::detail::cluster

@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::cluster {
+namespace kunci::detail::cluster {
 
 /// What one node has answered.
 struct Opinion {
@@ -97,8 +97,8 @@ class LayoutVote {
         cursors.reserve(opinions_.size());
         for (const Opinion* each : opinions_) cursors.emplace_back(each->layout);
         std::vector<Key> said(opinions_.size());
-        for (int first = 0, last = 0; first < kunci::detail::hash_slots; first = last + 1) {
-            last = kunci::detail::hash_slots - 1;
+        for (int first = 0, last = 0; first < hash_slots; first = last + 1) {
+            last = hash_slots - 1;
             const Key before = now.master_of(first, last);
             for (std::size_t i = 0; i < cursors.size(); ++i) said[i] = cursors[i].master_of(first, last);
             const Key& master = master_after(before, said);
@@ -170,4 +170,4 @@ class LayoutVote {
     const IsFailing& is_failing_;
 };
 
-}  // namespace kunci::cluster
+}  // namespace kunci::detail::cluster

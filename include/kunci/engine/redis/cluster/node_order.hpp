@@ -14,10 +14,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::cluster {
-
-using kunci::detail::Contact;
-using kunci::detail::UrlHosts;
+namespace kunci::detail::cluster {
 
 /// The nodes that can be asked for the table, in the order in which to ask them. Those that fail go to the back.
 /// It uses no clock, thread or socket. Not thread-safe.
@@ -132,4 +129,4 @@ class NodeOrder {
     std::vector<Entry> entries_;
 };
 
-}  // namespace kunci::cluster
+}  // namespace kunci::detail::cluster

@@ -11,7 +11,7 @@
 #include <string_view>
 #include <utility>
 
-namespace kunci::cluster {
+namespace kunci::detail::cluster {
 
 /// A node's reply that it has not executed a command, and which node will.
 struct Redirect {
@@ -34,13 +34,13 @@ struct Redirect {
     const std::size_t space = rest.find(' ');
     const std::size_t colon = rest.rfind(':');
     if (colon == std::string_view::npos || colon < space) return std::nullopt;
-    const auto slot = kunci::detail::whole_number<std::uint16_t>(rest.substr(0, space));
-    const auto port = kunci::detail::whole_number<std::uint16_t>(rest.substr(colon + 1));
-    if (!slot || !port || *slot >= kunci::detail::hash_slots) return std::nullopt;
+    const auto slot = whole_number<std::uint16_t>(rest.substr(0, space));
+    const auto port = whole_number<std::uint16_t>(rest.substr(colon + 1));
+    if (!slot || !port || *slot >= hash_slots) return std::nullopt;
     std::optional<HostAndPort> node =
-        kunci::detail::announced_address(rest.substr(space + 1, colon - space - 1), *port, asked_host);
+        announced_address(rest.substr(space + 1, colon - space - 1), *port, asked_host);
     if (!node) return std::nullopt;
     return Redirect{error.starts_with("ASK "), *slot, *std::move(node)};
 }
 
-}  // namespace kunci::cluster
+}  // namespace kunci::detail::cluster

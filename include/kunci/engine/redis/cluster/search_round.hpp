@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::cluster {
+namespace kunci::detail::cluster {
 
 /// Returns how many nodes have given these opinions, at least. A node may have two addresses, as with IPv4 and IPv6.
 [[nodiscard]] inline std::size_t witnesses_of(const std::vector<Opinion>& opinions) {
@@ -25,9 +25,6 @@ namespace kunci::cluster {
 /// What the nodes have answered in one round of a `TableSearch`, sorted by cluster. Value type.
 class SearchRound {
   public:
-    using Contact = kunci::detail::Contact;
-    using UrlHosts = kunci::detail::UrlHosts;
-
     bool is_poll = false;                  ///< The hosts of the URL are being asked for their cluster.
     TimePoint ends_at = TimePoint::max();  ///< When that ends at the latest.
     std::vector<Opinion> ours;
@@ -95,7 +92,7 @@ class SearchRound {
             const Errc only = (said_.empty() ? hosts.failures : said_).front().code;
             if (group_of(only) == Errc::unreachable) return only;
         }
-        const auto is_silent = [](const Trouble& each) { return kunci::detail::is_timeout(each.code); };
+        const auto is_silent = [](const Trouble& each) { return is_timeout(each.code); };
         const bool has_met_silence =
             algo::any_of(said_, is_silent) || algo::any_of(hosts.failures, is_silent);
         return has_met_silence ? Errc::connect_timeout : Errc::unreachable;
@@ -120,4 +117,4 @@ class SearchRound {
     std::vector<Trouble> said_;  // by all nodes but ours
 };
 
-}  // namespace kunci::cluster
+}  // namespace kunci::detail::cluster

@@ -16,7 +16,7 @@
 
 // Reads the reply to CLUSTER SLOTS: [[first, last, [host, port, id, ...], replicas...], ...].
 
-namespace kunci::cluster {
+namespace kunci::detail::cluster {
 
 struct Node {
     /// Empty if it is not known. The others forget the address of a node once another one answers there.
@@ -35,21 +35,17 @@ struct SlotRange {
     std::vector<Node> replicas = {};
 };
 
-namespace detail {
-
 [[nodiscard]] inline std::optional<Node> parse_node(const Reply& node, std::string_view asked_host) {
     constexpr std::size_t longest_id = 255;
     const std::vector<Reply>& parts = node.elements();
     if (parts.size() < 2 || !(parts[0].is(Reply::Kind::string) || parts[0].is(Reply::Kind::nil)))
         return std::nullopt;
-    return Node{kunci::detail::announced_address(parts[0].text(), parts[1].integer(), asked_host)
-                    .value_or(HostAndPort{}),
+    return Node{announced_address(parts[0].text(), parts[1].integer(), asked_host).value_or(HostAndPort{}),
                 parts.size() > 2 ? parts[2].text().substr(0, longest_id) : std::string{}};
 }
 
 [[nodiscard]] inline bool is_slot(const Reply& reply) {
-    return reply.is(Reply::Kind::integer) && reply.integer() >= 0 &&
-           reply.integer() < kunci::detail::hash_slots;
+    return reply.is(Reply::Kind::integer) && reply.integer() >= 0 && reply.integer() < hash_slots;
 }
 
 [[nodiscard]] inline std::optional<SlotRange> parse_range(const Reply& reply, std::string_view asked_host) {
@@ -65,8 +61,6 @@ namespace detail {
     return range;
 }
 
-}  // namespace detail
-
 /// Returns, for example, "0-99" or "7".
 [[nodiscard]] inline std::string range_text(int first, int last) {
     return std::to_string(first) + (first == last ? "" : '-' + std::to_string(last));
@@ -76,11 +70,10 @@ namespace detail {
 /// at most 16384. `asked_host`: see `announced_address`.
 [[nodiscard]] inline std::optional<std::vector<SlotRange>> parse_slots(const Reply& reply,
                                                                        std::string_view asked_host) {
-    if (!reply.is(Reply::Kind::array) || reply.elements().size() > kunci::detail::hash_slots)
-        return std::nullopt;
+    if (!reply.is(Reply::Kind::array) || reply.elements().size() > hash_slots) return std::nullopt;
     std::vector<SlotRange> ranges;
     for (const Reply& each : reply.elements()) {
-        std::optional<SlotRange> range = detail::parse_range(each, asked_host);
+        std::optional<SlotRange> range = parse_range(each, asked_host);
         if (!range) return std::nullopt;
         ranges.push_back(*std::move(range));
     }
@@ -91,4 +84,4 @@ namespace detail {
     return ranges;
 }
 
-}  // namespace kunci::cluster
+}  // namespace kunci::detail::cluster

@@ -18,7 +18,7 @@
 #include <string>
 #include <vector>
 
-namespace kunci::cluster {
+namespace kunci::detail::cluster {
 
 /// The number of a master in a `SlotTable`. When a master leaves, the next new one takes its place. So what is
 /// kept for each place never has to be destroyed, and does not grow with failovers.
@@ -53,12 +53,12 @@ class SlotTable {
     }
 
     /// Returns each master once, and each run of slots without one, in the order of their first slots.
-    [[nodiscard]] std::vector<kunci::detail::SlotOwner> slot_owners() const {
-        std::vector<kunci::detail::SlotOwner> found;
+    [[nodiscard]] std::vector<SlotOwner> slot_owners() const {
+        std::vector<SlotOwner> found;
         std::vector<bool> is_found(places_.size());
-        for (std::uint16_t first = 0, end = 0; first < kunci::detail::hash_slots; first = end) {
+        for (std::uint16_t first = 0, end = 0; first < hash_slots; first = end) {
             const Place place = owners_[first];
-            while (end < kunci::detail::hash_slots && owners_[end] == place) ++end;
+            while (end < hash_slots && owners_[end] == place) ++end;
             const HostAndPort* master = master_at(place);
             if (master != nullptr && is_found[place]) continue;
             is_found[place] = true;
@@ -97,7 +97,7 @@ class SlotTable {
     [[nodiscard]] std::vector<Place> replace(const Layout& layout, TimePoint now) {
         std::vector<Place> left = clear_places(layout, now);
         std::map<Layout::Key, Place> place_by_key = give_places(layout);
-        std::vector<Place> owners(kunci::detail::hash_slots, nowhere);
+        std::vector<Place> owners(hash_slots, nowhere);
         for (const Layout::Span& each : layout.spans)
             std::fill(owners.begin() + each.first, owners.begin() + each.last + 1, place_by_key[each.master]);
         std::erase_if(moved_at_, [&](const auto& each) { return owners[each.first] == owners_[each.first]; });
@@ -171,10 +171,10 @@ class SlotTable {
         return static_cast<Place>(index);
     }
 
-    std::vector<Place> owners_ = std::vector<Place>(kunci::detail::hash_slots, nowhere);  // by slot
+    std::vector<Place> owners_ = std::vector<Place>(hash_slots, nowhere);  // by slot
     std::vector<std::optional<Master>> places_ = std::vector<std::optional<Master>>(1);
     std::map<std::uint16_t, TimePoint> moved_at_;  // by slot
     Place first_ = nowhere;                        // the owner of the lowest slot that has one
 };
 
-}  // namespace kunci::cluster
+}  // namespace kunci::detail::cluster

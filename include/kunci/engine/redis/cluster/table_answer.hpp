@@ -18,9 +18,7 @@
 #include <variant>
 #include <vector>
 
-namespace kunci::cluster {
-
-using kunci::detail::Trouble;
+namespace kunci::detail::cluster {
 
 /// A cluster is made for 1000 nodes.
 inline constexpr std::size_t most_masters = 2000;
@@ -34,8 +32,8 @@ using Answer = std::variant<Layout, Trouble>;
     const std::optional<Errc> code = not_executed_error(server_error_word(text));
     if (code == Errc::acl_denied) return {*code, text + " (a cluster URL needs +cluster|slots +asking)"};
     if (code) return {*code, text};
-    if (kunci::detail::proxy_error(text)) return {Errc::unreachable, text};
-    if (const auto refused = kunci::detail::connection_refusal(text)) return {*refused, text};
+    if (proxy_error(text)) return {Errc::unreachable, text};
+    if (const auto refused = connection_refusal(text)) return {*refused, text};
     if (text.starts_with("ERR max ")) return {Errc::too_many_clients, text};  // no limit shows a wrong URL
     return {Errc::misconfigured, text + " (if this is no cluster, leave +cluster out of the URL)"};
 }
@@ -78,4 +76,4 @@ using Answer = std::variant<Layout, Trouble>;
     return layout;
 }
 
-}  // namespace kunci::cluster
+}  // namespace kunci::detail::cluster

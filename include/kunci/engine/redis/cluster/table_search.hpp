@@ -21,7 +21,7 @@
 #include <variant>
 #include <vector>
 
-namespace kunci::cluster {
+namespace kunci::detail::cluster {
 
 /// Decides when the nodes of a cluster are asked for the table, which ones, and what is believed. It uses no clock,
 /// thread or socket. Not thread-safe.
@@ -299,4 +299,4 @@ class TableSearch {
     TimePoint suspect_until_ = TimePoint::min();
 };
 
-}  // namespace kunci::cluster
+}  // namespace kunci::detail::cluster

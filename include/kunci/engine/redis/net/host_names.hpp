@@ -35,7 +35,7 @@ namespace kunci::detail::redis {
 /// `hosts()` is thread-safe. The other members need the owner's mutex, except for `stop()`.
 class HostNames {
   public:
-    static constexpr std::size_t most_addresses = detail::UrlHosts::most_addresses;
+    static constexpr std::size_t most_addresses = UrlHosts::most_addresses;
 
     /// `target` must outlive this. `on_change` is called on another thread, and must not throw.
     HostNames(const Target& target, std::function<void()> on_change)

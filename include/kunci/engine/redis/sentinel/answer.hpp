@@ -11,7 +11,7 @@
 #include <variant>
 #include <vector>
 
-namespace kunci::sentinel {
+namespace kunci::detail::sentinel {
 
 /// Another sentinel of the same master.
 struct Peer {
@@ -33,8 +33,6 @@ struct Report {
     Duration down_after{0};   ///< Its `down-after-milliseconds`.
 };
 
-using kunci::detail::Trouble;
-
 /// What came of asking one sentinel.
 using Answer = std::variant<Report, Trouble>;
 
@@ -47,4 +45,4 @@ enum class Role { not_asked, master, proven, replica, silent };
     return {Errc::password_required, "it wants a password: set sentinel_password"};
 }
 
-}  // namespace kunci::sentinel
+}  // namespace kunci::detail::sentinel

@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::sentinel {
+namespace kunci::detail::sentinel {
 
 /// Decides which server is the master, by the vote of the sentinels and by what they have said before. It uses no
 /// clock, thread or socket. Not thread-safe.
@@ -238,4 +238,4 @@ class MasterChoice {
     bool is_overdue_ = false;  // choose_by_ has passed
 };
 
-}  // namespace kunci::sentinel
+}  // namespace kunci::detail::sentinel

@@ -12,7 +12,7 @@
 
 // Counts what the sentinels say at one moment. The result depends on nothing else, so all clients get the same.
 
-namespace kunci::sentinel {
+namespace kunci::detail::sentinel {
 
 [[nodiscard]] inline bool has_replica(const Report& report, const HostAndPort& server) {
     return algo::contains(report.replicas, server);
@@ -144,4 +144,4 @@ struct Winner {
     return winner_of(voices, listed);
 }
 
-}  // namespace kunci::sentinel
+}  // namespace kunci::detail::sentinel

@@ -18,7 +18,7 @@
 #include <variant>
 #include <vector>
 
-namespace kunci::sentinel {
+namespace kunci::detail::sentinel {
 
 /// The conversation with one sentinel on one connection: it asks for the master, and listens for events in
 /// between. It uses no clock, thread or socket. Not thread-safe.
@@ -131,7 +131,7 @@ class SentinelQuery {
 
     void take_error(Part part, const std::string& text) {
         const std::string_view word = server_error_word(text);
-        if (const auto refused = detail::connection_refusal(text)) return fail(*refused, text);
+        if (const auto refused = connection_refusal(text)) return fail(*refused, text);
         if (part == Part::description) report_.epoch.reset();
         if (part == Part::replicas) tells_replicas_ = false;
         if (part == Part::peers) tells_peers_ = false;
@@ -166,4 +166,4 @@ class SentinelQuery {
     std::optional<Answer> answer_;
 };
 
-}  // namespace kunci::sentinel
+}  // namespace kunci::detail::sentinel

@@ -18,15 +18,13 @@
 
 // Reads a sentinel's descriptions of servers and of other sentinels.
 
-namespace kunci::sentinel {
+namespace kunci::detail::sentinel {
 
 /// Of a longer list of replicas or sentinels, the rest is ignored. Sentinels never forget a dead one.
 inline constexpr std::size_t longest_list = 256;
 
-using kunci::detail::field_in;
-
 [[nodiscard]] inline std::optional<HostAndPort> address_of(std::string_view host, std::string_view port) {
-    return detail::announced_address(host, detail::whole_number<std::uint16_t>(port).value_or(0));
+    return announced_address(host, whole_number<std::uint16_t>(port).value_or(0));
 }
 
 [[nodiscard]] inline std::optional<HostAndPort> address_in(const Reply& fields) {
@@ -42,14 +40,14 @@ using kunci::detail::field_in;
 /// Sets the epoch of `report` from the reply to SENTINEL MASTER. Returns false if it has one that is no number.
 [[nodiscard]] inline bool read_epoch(const Reply& description, Report& report) {
     const std::string epoch = field_in(description, "config-epoch");
-    report.epoch = detail::whole_number<std::uint64_t>(epoch);
+    report.epoch = whole_number<std::uint64_t>(epoch);
     return report.epoch || epoch.empty();
 }
 
 /// Reads the reply to SENTINEL MASTER. Zero if it does not tell.
 [[nodiscard]] inline Duration down_after_in(const Reply& description) {
     const std::string time = field_in(description, "down-after-milliseconds");
-    return std::chrono::milliseconds{detail::whole_number<std::uint32_t>(time).value_or(0)};
+    return std::chrono::milliseconds{whole_number<std::uint32_t>(time).value_or(0)};
 }
 
 /// Reads the reply to SENTINEL MYID. Empty for an error.
@@ -76,4 +74,4 @@ using kunci::detail::field_in;
     return replicas;
 }
 
-}  // namespace kunci::sentinel
+}  // namespace kunci::detail::sentinel

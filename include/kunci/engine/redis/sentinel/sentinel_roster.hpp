@@ -17,10 +17,7 @@
 #include <variant>
 #include <vector>
 
-namespace kunci::sentinel {
-
-using kunci::detail::Contact;
-using kunci::detail::UrlHosts;
+namespace kunci::detail::sentinel {
 
 /// The sentinels that are asked, and what each has said last: those of the URL, and those that were learned from
 /// them. It uses no clock, thread or socket. Not thread-safe.
@@ -177,7 +174,7 @@ class SentinelRoster {
                 return code;
         }
         if (codes.size() != all) return std::nullopt;
-        return algo::any_of(codes, kunci::detail::is_timeout) ? Errc::connect_timeout : Errc::unreachable;
+        return algo::any_of(codes, is_timeout) ? Errc::connect_timeout : Errc::unreachable;
     }
 
     /// Returns what each sentinel has said last, for messages.
@@ -204,4 +201,4 @@ class SentinelRoster {
     std::vector<Member> members_;
 };
 
-}  // namespace kunci::sentinel
+}  // namespace kunci::detail::sentinel

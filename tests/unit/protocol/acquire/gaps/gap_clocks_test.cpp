@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-namespace kunci::protocol::gap_clocks_test {
+namespace kunci::detail::protocol::gap_clocks_test {
 
 using namespace std::chrono_literals;
 
@@ -37,4 +37,4 @@ TEST(GapClocks, never_give_a_lock_the_clock_of_another) {
     EXPECT_EQ(clocks.take("999").due_at(), due + 999ms);
 }
 
-}  // namespace kunci::protocol::gap_clocks_test
+}  // namespace kunci::detail::protocol::gap_clocks_test

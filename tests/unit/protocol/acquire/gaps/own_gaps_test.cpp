@@ -4,7 +4,7 @@
 
 #include <chrono>
 
-namespace kunci::protocol::own_gaps_test {
+namespace kunci::detail::protocol::own_gaps_test {
 
 using namespace std::chrono_literals;
 
@@ -39,4 +39,4 @@ TEST(OwnGaps, delay_no_further_poll_once_the_lock_has_gone_to_the_queue) {
     EXPECT_FALSE(gaps.was_missed());
 }
 
-}  // namespace kunci::protocol::own_gaps_test
+}  // namespace kunci::detail::protocol::own_gaps_test

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-namespace kunci::protocol::channel_test {
+namespace kunci::detail::protocol::channel_test {
 
 using test::LeaseScript;
 
@@ -106,4 +106,4 @@ TEST(ChannelTest, accepts_a_damaged_text_only_if_it_is_still_a_message) {
     EXPECT_LT(accepted, cases / 2);
 }
 
-}  // namespace kunci::protocol::channel_test
+}  // namespace kunci::detail::protocol::channel_test

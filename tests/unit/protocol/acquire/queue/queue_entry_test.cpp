@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 
-namespace kunci::protocol::queue_entry_test {
+namespace kunci::detail::protocol::queue_entry_test {
 
 using namespace std::chrono_literals;
 using test::LeaseScript;
@@ -176,4 +176,4 @@ TEST_F(QueueEntryTest, waits_only_briefly_for_one_node_of_several) {
     EXPECT_EQ(three.poll_timeout(60ms, 100ms, false), 50ms);
 }
 
-}  // namespace kunci::protocol::queue_entry_test
+}  // namespace kunci::detail::protocol::queue_entry_test

@@ -5,7 +5,7 @@
 #include <chrono>
 #include <cstdint>
 
-namespace kunci::protocol::queue_pace_test {
+namespace kunci::detail::protocol::queue_pace_test {
 
 using namespace std::chrono_literals;
 
@@ -54,4 +54,4 @@ TEST(QueuePaceTest, gives_a_slow_link_more_time_but_never_more_than_its_ttl) {
     EXPECT_EQ(QueuePace::life(50ms, 2s), 6s);
 }
 
-}  // namespace kunci::protocol::queue_pace_test
+}  // namespace kunci::detail::protocol::queue_pace_test

@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-namespace kunci::protocol::recent_queues_test {
+namespace kunci::detail::protocol::recent_queues_test {
 
 using namespace std::chrono_literals;
 
@@ -73,4 +73,4 @@ TEST(RecentQueuesTest, remembers_the_last_64_keys) {
                   i < 200 - 64 ? -1 : i);
 }
 
-}  // namespace kunci::protocol::recent_queues_test
+}  // namespace kunci::detail::protocol::recent_queues_test

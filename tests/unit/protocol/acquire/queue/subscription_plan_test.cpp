@@ -5,7 +5,7 @@
 #include <chrono>
 #include <optional>
 
-namespace kunci::protocol::subscription_plan_test {
+namespace kunci::detail::protocol::subscription_plan_test {
 
 using namespace std::chrono_literals;
 using Step = SubscriptionPlan::Step;
@@ -250,4 +250,4 @@ TEST(SubscriptionPlanTest, trusts_a_subscription_that_has_shown_life_since_the_m
     }
 }
 
-}  // namespace kunci::protocol::subscription_plan_test
+}  // namespace kunci::detail::protocol::subscription_plan_test

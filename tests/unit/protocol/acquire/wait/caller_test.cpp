@@ -24,14 +24,14 @@ using kunci::Duration;
 using kunci::Errc;
 using kunci::Outcome;
 using kunci::TimePoint;
-using kunci::protocol::Caller;
-using kunci::protocol::Lease;
-using kunci::protocol::LeaseTerms;
-using kunci::protocol::Request;
-using kunci::protocol::RetryPolicy;
-using kunci::protocol::Verb;
+using kunci::detail::protocol::Caller;
+using kunci::detail::protocol::Lease;
+using kunci::detail::protocol::LeaseTerms;
+using kunci::detail::protocol::Request;
+using kunci::detail::protocol::RetryPolicy;
+using kunci::detail::protocol::Verb;
 using kunci::test::LeaseScript;
-using Result = kunci::protocol::LeaseTry;
+using Result = kunci::detail::protocol::LeaseTry;
 
 /// A server that answers after `latency`, and a client that is run against it until it is done.
 class Attempt : public kunci::test::LineScript {
@@ -385,7 +385,7 @@ TEST(LoneCaller, stays_refused_though_the_last_try_could_not_be_sent_in_time) {
 /// How many troubles a wait of `time` tells, whose server answers like that.
 std::size_t troubles(Duration time, const Attempt::Server& server) {
     Attempt a{time};
-    kunci::protocol::TroubleThrottle throttle;
+    kunci::detail::protocol::TroubleThrottle throttle;
     std::size_t told = 0;
     a.run([&](const Request& request, TimePoint now) {
         Outcome outcome = server(request, now);
@@ -481,7 +481,7 @@ TEST(CallerOnFiveNodes, does_not_take_its_own_earlier_round_for_a_holder) {
     const auto server = [&](const Request& request, TimePoint) {
         rounds += request.node == 0 ? 1 : 0;
         if (rounds == 1) return request.node < 2 ? LeaseScript::ok() : LeaseScript::taken();
-        return rounds == 2 ? LeaseScript::claim_refused(9999, kunci::scripts::holder_digest("token"))
+        return rounds == 2 ? LeaseScript::claim_refused(9999, kunci::detail::scripts::holder_digest("token"))
                            : LeaseScript::claimed();
     };
     EXPECT_EQ(a.run(server), Result::granted);

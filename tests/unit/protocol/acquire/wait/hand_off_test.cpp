@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol::hand_off_test {
+namespace kunci::detail::protocol::hand_off_test {
 
 using namespace std::chrono_literals;
 using test::LeaseScript;
@@ -478,4 +478,4 @@ TEST(HandOverTest, takes_a_waiter_out_of_the_queue_on_one_node_even_after_hand_o
     EXPECT_FALSE(lease.owes_a_release(HolderIs::gone));
 }
 
-}  // namespace kunci::protocol::hand_off_test
+}  // namespace kunci::detail::protocol::hand_off_test

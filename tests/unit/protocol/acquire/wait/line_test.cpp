@@ -12,7 +12,7 @@
 #include <deque>
 #include <string>
 
-namespace kunci::protocol::line_test {
+namespace kunci::detail::protocol::line_test {
 
 using namespace std::chrono_literals;
 using test::LeaseScript;
@@ -473,4 +473,4 @@ TEST_F(LineTest, follows_no_other_round_and_gives_back_only_one_with_keys) {
     EXPECT_EQ(client_.given_back.size(), 1U);
 }
 
-}  // namespace kunci::protocol::line_test
+}  // namespace kunci::detail::protocol::line_test

@@ -8,9 +8,9 @@
 namespace {
 
 using kunci::Errc;
-using kunci::protocol::LeaseTry;
-using kunci::protocol::Verdict;
-using kunci::protocol::WaitReport;
+using kunci::detail::protocol::LeaseTry;
+using kunci::detail::protocol::Verdict;
+using kunci::detail::protocol::WaitReport;
 
 /// How a try of a wait can end without the lock.
 struct Ending {

@@ -10,7 +10,7 @@
 #include <optional>
 #include <string_view>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Carries the clock of `OwnGaps` from a line whose last caller has got the lock to the line that forms behind that holder.
 /// Two threads that take turns have a new line for each turn, and would otherwise never leave a gap. Thread-safe.
@@ -58,4 +58,4 @@ class GapClocks {
     std::array<Slot, 64> slots_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

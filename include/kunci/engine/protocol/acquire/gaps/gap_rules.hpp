@@ -13,7 +13,7 @@
 
 // Which callers may take a gap, and which leave it to others. engine/design/queue.md explains gaps.
 
-namespace kunci::protocol::gaps {
+namespace kunci::detail::protocol::gaps {
 
 /// A gap must not make a wait for a shared lock fail. So that needs the time in which its group lets nobody in, and a
 /// third more.
@@ -21,7 +21,7 @@ namespace kunci::protocol::gaps {
     constexpr std::int64_t of_readers = scripts::constant(scripts::closing_functions, "READERS_EMPTY_MS");
     constexpr std::int64_t of_semaphore = scripts::constant(scripts::closing_functions, "PLACES_EMPTY_MS") +
                                           scripts::constant(scripts::closing_functions, "RARE_GAP_MS");
-    return std::chrono::milliseconds{(limit == kunci::detail::no_limit ? of_readers : of_semaphore) * 4 / 3};
+    return std::chrono::milliseconds{(limit == no_limit ? of_readers : of_semaphore) * 4 / 3};
 }
 
 [[nodiscard]] inline bool must_pass_gap(const RetryPolicy& policy, std::int64_t limit) {
@@ -48,4 +48,4 @@ namespace kunci::protocol::gaps {
     return policy.wait_timeout <= std::min(RetryPolicy::shortest_first_try, 4 * away_for);
 }
 
-}  // namespace kunci::protocol::gaps
+}  // namespace kunci::detail::protocol::gaps

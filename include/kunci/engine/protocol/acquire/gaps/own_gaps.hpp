@@ -7,7 +7,7 @@
 #include <chrono>
 #include <optional>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The gaps that a `Line` leaves by itself, while its members pass the lock on without the server's queue. Value type.
 ///
@@ -62,4 +62,4 @@ class OwnGaps {
     bool was_missed_ = false;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -10,7 +10,7 @@
 #include <functional>
 #include <string_view>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Finds the locks that a client asks for again and again. Such an acquire shows its writer intent now and
 /// then, because readers leave their gaps only for a writer that they know of. See `TryTerms::shows_intent`. Thread-safe.
@@ -66,4 +66,4 @@ class RepeatedTries {
     std::array<Note, 64> notes_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -13,11 +13,11 @@
 #include <string>
 #include <string_view>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// What a waiter is called in the queue, and the value of a lock key that is reserved for it. It reveals no
 /// token.
-using WaiterName = kunci::detail::SmallBytes<48>;
+using WaiterName = SmallBytes<48>;
 
 /// A message from the queue of a lock to one waiter. It refers to the text that it was read from.
 struct QueueMessage {
@@ -49,8 +49,8 @@ class Channel {
 
     [[nodiscard]] WaiterName name_of_waiter(std::string_view token) const {
         WaiterName name{id_.view()};
-        name.append({scripts::sha1_hex(kunci::detail::without_label(token)).data(), digits});
-        name.append(kunci::detail::kind_of(token));
+        name.append({scripts::sha1_hex(without_label(token)).data(), digits});
+        name.append(kind_of(token));
         name.append(scripts::waiter_suffix);
         return name;
     }
@@ -61,8 +61,7 @@ class Channel {
         const bool is_known = word == "turn" || word == "gap" || word == "first" || word == "near";
         if (!is_known || word == text) return std::nullopt;
         text.remove_prefix(word.size() + 1);
-        const std::size_t size =
-            2 * digits + kunci::detail::kind_of(text).size() + scripts::waiter_suffix.size();
+        const std::size_t size = 2 * digits + kind_of(text).size() + scripts::waiter_suffix.size();
         if (text.size() < size + 2 || text[size] != ' ') return std::nullopt;
         const std::string_view name = text.substr(0, size);
         if (!name.starts_with(id_.view()) || !name.ends_with(scripts::waiter_suffix)) return std::nullopt;
@@ -72,7 +71,7 @@ class Channel {
   private:
     static constexpr std::size_t digits = 16;
 
-    kunci::detail::SmallBytes<digits> id_;
+    SmallBytes<digits> id_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -5,7 +5,7 @@
 #include <chrono>
 #include <optional>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Judges whether timeouts are a reason to leave the node of a Redlock's queue. Value type.
 ///
@@ -47,4 +47,4 @@ class PollTimeouts {
     TimePoint last_at_ = TimePoint::min();
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -13,7 +13,7 @@
 
 // Decides which commands of a lease name the keys of the queue. Each such command has a plain form, which is as safe.
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Whether the release on `node` passes the lock on to the first waiter.
 [[nodiscard]] inline bool hands_over(const LeaseNode& node, const LeaseTerms& terms) {
@@ -45,4 +45,4 @@ namespace kunci::protocol {
     return true;
 }
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -11,7 +11,7 @@
 
 // What the replies to a lease say about the queue of its lock.
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Whether a release has passed the lock on to the queue.
 struct HandOver {
@@ -58,4 +58,4 @@ struct HandOver {
     return scripts::is_name_of_waiter(lease.token());
 }
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

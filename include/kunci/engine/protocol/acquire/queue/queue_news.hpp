@@ -9,7 +9,7 @@
 
 // What the lines and the subscription of a client tell each other.
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// From the subscription to all lines.
 struct QueueNews {
@@ -34,4 +34,4 @@ struct QueueTrouble {
     bool were_others_prompt = false;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

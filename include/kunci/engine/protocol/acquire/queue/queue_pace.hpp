@@ -12,7 +12,7 @@
 #include <optional>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// How often a waiter in the queue polls, and how long the server waits for it. Value type.
 ///
@@ -37,7 +37,7 @@ struct QueuePace {
 
     /// The least pause behind a holder whose release sends a message. It is shorter than a reservation, so a lost
     /// message costs no turn, unless the waiter's `ttl` is under a second.
-    [[nodiscard]] static Duration quiet_pause(kunci::detail::Jitter& jitter) {
+    [[nodiscard]] static Duration quiet_pause(Jitter& jitter) {
         return longest_pause_near_front * 9 / 10 - jitter.up_to(longest_pause_near_front / 10);
     }
 
@@ -133,4 +133,4 @@ class Barging {
     TimePoint rests_until_ = TimePoint::min();
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -13,7 +13,7 @@
 #include <optional>
 #include <string_view>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// One request to the queue of a lock. It is a value, so that a caller can send it without the mutex of its line.
 struct QueuePoll {
@@ -52,4 +52,4 @@ struct QueuePoll {
     Verdict verdict = {};  ///< The result, as if the poll had been a try.
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

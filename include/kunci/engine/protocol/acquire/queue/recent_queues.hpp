@@ -12,7 +12,7 @@
 #include <optional>
 #include <string_view>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Sorts before every ticket that the server gives.
 inline constexpr std::int64_t first_ticket = 1;
@@ -120,4 +120,4 @@ class RecentQueues {
     std::array<Note, 64> notes_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -17,7 +17,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Decides when a client subscribes and on which node, and whether its waiters listen. It uses no
 /// clock, thread or socket. Not thread-safe.
@@ -204,7 +204,7 @@ class SubscriptionPlan {
 
     std::vector<NodeIndex> nodes_;  // by address
     std::size_t choice_ = 0;        // in nodes_
-    kunci::detail::Jitter jitter_;
+    Jitter jitter_;
     State state_ = State::closed;
     bool is_usable_ = false;
     std::uint64_t session_ = 0;
@@ -220,4 +220,4 @@ class SubscriptionPlan {
     Duration pause_{0};
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -31,7 +31,7 @@
 #include <utility>
 #include <vector>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// One call that wants a lock. After its first try, it sends what its `Line` tells it to. A state machine on top
 /// of a `Lease`: it uses no clock, thread or socket. Not thread-safe.
@@ -59,12 +59,12 @@ class Caller {
         [[nodiscard]] virtual bool may_send(bool is_routine) = 0;
         /// See `ClientState::has_worked`.
         [[nodiscard]] virtual bool server_has_worked() const = 0;
-        [[nodiscard]] virtual kunci::detail::SmallBytes<40> new_token() = 0;
+        [[nodiscard]] virtual SmallBytes<40> new_token() = 0;
         /// These two leave their work to the background.
         virtual void give_back(Lease& spent) = 0;
         virtual void leave_queue(std::string_view name, NodeIndex node) noexcept = 0;
         /// Asks the background for the releases of this key that `nodes` have not answered.
-        virtual void hurry_releases(kunci::detail::NodeSet nodes, bool follows) = 0;
+        virtual void hurry_releases(NodeSet nodes, bool follows) = 0;
         /// Call when the line begins a step. `verb` and `reason` are for the trace of a simulation.
         virtual void trace_step(std::string_view verb, Reason reason) = 0;
 
@@ -75,7 +75,7 @@ class Caller {
     /// What the client knows of the lock when the call begins.
     struct History {
         /// The nodes where the client's own keys may be in the way of the first try.
-        kunci::detail::NodeSet owed_on = {};
+        NodeSet owed_on = {};
         /// See `TryTerms` for the rest.
         bool shows_intent = false;
         std::optional<NodeIndex> handed_over_on = std::nullopt;
@@ -152,13 +152,12 @@ class Caller {
         if (state_ != State::standing) return;
         const bool is_refused = found() == LeaseTry::refused;
         if (poll_) {
-            if (is_refused) owner_.hurry_releases(kunci::detail::NodeSet::of(poll_->node), false);
+            if (is_refused) owner_.hurry_releases(NodeSet::of(poll_->node), false);
             return;
         }
         // The round after a split vote comes soon, and must not find the keys of this one.
         const bool is_in_own_way = split_pause_ && is_token_spent();
-        const kunci::detail::NodeSet nodes =
-            lease_.refusing_nodes() | (is_in_own_way ? lease_.granting_nodes() : kunci::detail::NodeSet{});
+        const NodeSet nodes = lease_.refusing_nodes() | (is_in_own_way ? lease_.granting_nodes() : NodeSet{});
         const bool was_in_own_way =
             is_refused && std::exchange(history_.owed_on, {}).meets(nodes) && !yields_to_turn();
         // A line hears of each release, so its callers need not await the earlier ones.
@@ -315,9 +314,7 @@ class Caller {
     /// Whether it goes on after its last step, which has met an unknown error.
     [[nodiscard]] bool backs_off() const { return outlasts(report_); }
     [[nodiscard]] bool has_token_of_entry() const { return uses_token_of_entry(claim_); }
-    [[nodiscard]] bool notifies_at_release() const {
-        return kunci::detail::notifies_at_release(lease_.token());
-    }
+    [[nodiscard]] bool notifies_at_release() const { return detail::notifies_at_release(lease_.token()); }
 
     // ---- state -----------------------------------------------------------------------------------------
 
@@ -397,11 +394,11 @@ class Caller {
             .was_queued = has_waited_ && has_token_of_entry()};
     }
 
-    [[nodiscard]] kunci::detail::SmallBytes<40> with_own_label(std::string_view token) const {
-        KUNCI_ASSERT(token == kunci::detail::without_label(token));
+    [[nodiscard]] SmallBytes<40> with_own_label(std::string_view token) const {
+        KUNCI_ASSERT(token == without_label(token));
         const std::string_view own = lease_.token();
-        kunci::detail::SmallBytes<40> labelled{token};
-        labelled.append(own.substr(kunci::detail::without_label(own).size()));
+        SmallBytes<40> labelled{token};
+        labelled.append(own.substr(without_label(own).size()));
         return labelled;
     }
 
@@ -424,7 +421,7 @@ class Caller {
     [[nodiscard]] bool is_token_spent() const { return lease_.owes_a_release(HolderIs::unaware); }
     /// Whether other nodes have voted on the try, and `node` has not. Otherwise all of them are slow, or the link is.
     [[nodiscard]] bool is_left_behind(NodeIndex node) const {
-        const kunci::detail::NodeSet voters = lease_.refusing_nodes() | lease_.granting_nodes();
+        const NodeSet voters = lease_.refusing_nodes() | lease_.granting_nodes();
         return !voters.empty() && !voters.has(node);
     }
     [[nodiscard]] bool is_late() const { return ended_at_ >= limit_.deadline; }
@@ -446,7 +443,7 @@ class Caller {
     Owner& owner_;
     Lease& lease_;
     const RetryPolicy policy_;
-    kunci::detail::Jitter jitter_;
+    Jitter jitter_;
     History history_;
     const bool leaves_gaps_;
     bool has_waited_ = false;
@@ -473,4 +470,4 @@ class Caller {
     std::optional<Duration> split_pause_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -12,7 +12,7 @@
 #include <map>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Chooses the member of a `Line` that takes the next step. Not thread-safe.
 ///
@@ -159,4 +159,4 @@ class CallerOrder {
     TimePoint latest_deadline_ = TimePoint::min();
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

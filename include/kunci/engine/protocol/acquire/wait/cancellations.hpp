@@ -5,7 +5,7 @@
 #include <cstddef>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Recognises an overloaded line whose callers are cancelled by timers, which the line cannot see. Value type.
 ///
@@ -37,4 +37,4 @@ class Cancellations {
     std::size_t lost_steps_ = 0;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

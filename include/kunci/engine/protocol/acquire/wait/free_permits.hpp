@@ -6,7 +6,7 @@
 #include <chrono>
 #include <cstdint>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Estimates how many callers of a `Line` may claim without a turn. An ordinary lock has one permit, which is free after
 /// a release of this client that has found no queue. A wrong guess costs a claim or a round trip. Value type.
@@ -61,4 +61,4 @@ class FreePermits {
     TimePoint has_rivals_until_ = TimePoint::min();
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

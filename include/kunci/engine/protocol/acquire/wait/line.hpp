@@ -28,7 +28,7 @@
 #include <optional>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The callers of one client that wait for one lock with one limit. They have one entry in the server's queue. It uses no
 /// clock, thread or socket. Not thread-safe.
@@ -202,7 +202,7 @@ class Line {
     static constexpr TimePoint at_once = TimePoint::min();
     static constexpr TimePoint never = TimePoint::max();
 
-    [[nodiscard]] bool is_semaphore() const { return kunci::detail::is_semaphore(limit_); }
+    [[nodiscard]] bool is_semaphore() const { return detail::is_semaphore(limit_); }
 
     void note_freed_permit(bool handed_over, TimePoint now) {
         if (handed_over && is_semaphore()) permits_.note_hand_over(entry_.exists(), now);
@@ -405,7 +405,7 @@ class Line {
         if (step.claim == Claim::shares_turn) return;
         const std::int64_t left = std::min(step.verdict.free_permits, limit_ - 1);
         permits_.note_grant({left, step.began_at, was_turn}, steps_in_flight_, now);
-        if (limit_ == kunci::detail::no_limit) last_reader_of_turn_ = order_.last_number();
+        if (limit_ == no_limit) last_reader_of_turn_ = order_.last_number();
     }
 
     [[nodiscard]] Reason reason_after_grant(const Caller& caller) const {
@@ -488,4 +488,4 @@ class Line {
     Duration longest_ttl_{0};  // of all that have joined
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

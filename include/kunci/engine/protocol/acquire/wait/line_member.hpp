@@ -6,7 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// What a `Line` knows of one of its callers. The task of that caller keeps it, so it has a fixed address.
 ///
@@ -43,4 +43,4 @@ struct LineMember {
     bool owes_result = false;                   ///< The line awaits the end of its step.
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

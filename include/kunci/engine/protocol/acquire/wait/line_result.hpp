@@ -13,7 +13,7 @@
 #include <optional>
 #include <utility>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The result of the last step of a `Line`. It counts for all members, and each reads it when it next wakes. Value type.
 class LineResult {
@@ -62,4 +62,4 @@ class LineResult {
     std::size_t count_ = 0;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

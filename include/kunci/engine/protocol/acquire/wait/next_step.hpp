@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string_view>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Why a `Line` takes its next step. `Line::next_step` ranks the reasons, and `PollPlan::plan` has the time of each poll.
 enum class Reason : std::uint8_t {
@@ -128,4 +128,4 @@ struct NextStep {
     return other.at > one.at ? other : one;
 }
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -16,7 +16,7 @@
 #include <chrono>
 #include <cstdint>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Says when a `Line` polls next. The line names each reason as it arises, and the earliest one counts. A step that begins
 /// clears the plan, and its result makes the next one. Not thread-safe.
@@ -135,10 +135,10 @@ class PollPlan {
     }
 
     const Facts line_;
-    kunci::detail::Jitter jitter_;
+    Jitter jitter_;
     NextStep planned_;
     Duration ttl_of_entry_{0};
     Duration interval_of_entry_{0};
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -12,7 +12,7 @@
 
 // A step is a poll of the queue, or a claim of the lock. A `Line` orders it, and a `Caller` takes it and reports back.
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Why a caller claims the lock.
 enum class Claim : std::uint8_t {
@@ -52,4 +52,4 @@ struct StepResult {
     std::optional<Duration> split_pause;  ///< See `SplitVotes`.
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -13,7 +13,7 @@
 
 // The times by which a wait goes. `QueuePace` has those of an entry in the queue.
 
-namespace kunci::protocol::wait {
+namespace kunci::detail::protocol::wait {
 
 /// A result counts as new for this long. It also is the longest pause of a line that must poll soon.
 inline constexpr Duration moment = std::chrono::milliseconds{50};
@@ -33,7 +33,7 @@ inline constexpr Duration longest_rest = std::chrono::seconds{1};
 }
 
 /// Returns the end of a pause of at most `longest`. The jitter keeps clients out of step.
-[[nodiscard]] inline TimePoint after(TimePoint start, Duration longest, kunci::detail::Jitter& jitter) {
+[[nodiscard]] inline TimePoint after(TimePoint start, Duration longest, Jitter& jitter) {
     return saturating_add(start, longest - jitter.up_to(longest / 2));
 }
 
@@ -80,4 +80,4 @@ class StepTime {
     TimePoint noted_at_ = TimePoint::min();
 };
 
-}  // namespace kunci::protocol::wait
+}  // namespace kunci::detail::protocol::wait

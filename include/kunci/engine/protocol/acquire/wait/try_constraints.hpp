@@ -8,7 +8,7 @@
 
 #include <optional>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// The options that may have caused a try to fail. Fencing needs more permissions and a valid counter. A
 /// short TTL leaves a try little time. Such a failure says nothing to a waiter with other options. Value
@@ -50,4 +50,4 @@ class TryConstraints {
     Duration longest_ttl_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol

@@ -10,7 +10,7 @@
 #include <cstddef>
 #include <optional>
 
-namespace kunci::protocol {
+namespace kunci::detail::protocol {
 
 /// Explains why a wait ended without the lock. Value type.
 ///
@@ -84,4 +84,4 @@ class TroubleThrottle {
     TimePoint reported_at_;
 };
 
-}  // namespace kunci::protocol
+}  // namespace kunci::detail::protocol
