@@ -25,8 +25,8 @@ function(kunci_take_files variable list pattern)
 endfunction()
 
 kunci_take_files(KUNCI_EVENT_LOOP_HEADERS KUNCI_CORE_HEADERS
-    "^include/kunci/(asio\\.hpp|boost_|adapters/asio/net\\.hpp|adapters/boost_|(adapters/|engine/)?callback)")
+    "^include/kunci/(asio\\.hpp|boost_|adapters/asio/net\\.hpp|adapters/boost_|(adapters/)?callback)")
 kunci_take_files(KUNCI_HIREDIS_TLS_HEADERS KUNCI_CORE_HEADERS "^include/kunci/engine/redis/tls/")
-# URLs and their options stay in the core, because the clients for event loops take them.
+# from_urls.hpp stays in the core, because the clients for event loops take URLs.
 kunci_take_files(KUNCI_HIREDIS_HEADERS KUNCI_CORE_HEADERS
-    "^include/kunci/(hiredis\\.hpp|adapters/hiredis/(clients|connection|definitions)|engine/redis/|(adapters/|engine/)?admin)")
+    "^include/kunci/(hiredis\\.hpp|adapters/hiredis/(clients|connection|definitions)|engine/redis/|(adapters/)?admin)")

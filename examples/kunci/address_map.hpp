@@ -2,8 +2,8 @@
 
 // The rules of --map-address.
 
-#include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/url/redis_url.hpp>
 
 #include "messages.hpp"
 

@@ -2,8 +2,8 @@
 
 // Helpers that send requests to servers and print the replies.
 
+#include <kunci/adapters/admin/impl/servers.hpp>
 #include <kunci/connection/server_error.hpp>
-#include <kunci/engine/admin/servers.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 

@@ -3,9 +3,9 @@
 // The record of who holds a lock since when, and how long its job usually takes. It only serves messages:
 // nothing fails if the Redis user may not use its key.
 
+#include <kunci/adapters/admin/impl/own_keys.hpp>
 #include <kunci/admin.hpp>
 #include <kunci/detail/companion_key.hpp>
-#include <kunci/engine/admin/own_keys.hpp>
 
 #include "answers.hpp"
 #include "durations.hpp"

@@ -3,7 +3,7 @@
 // The record of `kunci run --once-per`. It has one run for each period, because jobs with different periods
 // may share a lock.
 
-#include <kunci/engine/admin/own_keys.hpp>
+#include <kunci/adapters/admin/impl/own_keys.hpp>
 
 #include "answers.hpp"
 #include "durations.hpp"

@@ -2,8 +2,8 @@
 
 // Adds to the status of a lock what only the command shows: its fencing counter, and the records of `kunci run`.
 
+#include <kunci/adapters/admin/impl/readings.hpp>
 #include <kunci/admin.hpp>
-#include <kunci/engine/admin/readings.hpp>
 
 #include "answers.hpp"
 #include "durations.hpp"

@@ -3,8 +3,8 @@
 // The options of `kunci`: one struct per subcommand. main.cpp fills them from the command line.
 
 #include <kunci/adapters/admin/types.hpp>
-#include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/client_options.hpp>
+#include <kunci/hiredis_options.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/time.hpp>
 

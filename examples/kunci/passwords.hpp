@@ -2,7 +2,7 @@
 
 // Reads the passwords that stand beside the URL.
 
-#include <kunci/adapters/hiredis/options.hpp>
+#include <kunci/hiredis_options.hpp>
 
 #include "environment.hpp"
 #include "setting_file.hpp"

@@ -1,7 +1,7 @@
 #pragma once
 
+#include <kunci/adapters/admin/impl/servers.hpp>
 #include <kunci/admin.hpp>
-#include <kunci/engine/admin/servers.hpp>
 
 #include "messages.hpp"
 #include "options.hpp"

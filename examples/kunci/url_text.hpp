@@ -2,10 +2,10 @@
 
 // Recognises URLs, and writes them for advice and for connections to single servers.
 
-#include <kunci/adapters/hiredis/redis_url.hpp>
-#include <kunci/adapters/hiredis/url_forms.hpp>
-#include <kunci/adapters/hiredis/url_text.hpp>
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/url/redis_url.hpp>
+#include <kunci/url/url_forms.hpp>
+#include <kunci/url/url_text.hpp>
 
 #include "messages.hpp"
 

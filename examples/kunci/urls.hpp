@@ -2,8 +2,8 @@
 
 // Reads the URLs of the servers from --redis, from a file or from the environment.
 
-#include <kunci/adapters/hiredis/redis_url.hpp>
-#include <kunci/adapters/hiredis/url_list.hpp>
+#include <kunci/url/redis_url.hpp>
+#include <kunci/url/url_list.hpp>
 
 #include "environment.hpp"
 #include "messages.hpp"

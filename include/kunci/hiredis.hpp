@@ -10,8 +10,8 @@
 #include <kunci/adapters/hiredis/clients.hpp>
 #include <kunci/adapters/hiredis/connection.hpp>
 #include <kunci/adapters/hiredis/connections.hpp>
-#include <kunci/adapters/hiredis/options.hpp>
-#include <kunci/adapters/hiredis/redis_url.hpp>
-#include <kunci/adapters/hiredis/url_list.hpp>
+#include <kunci/hiredis_options.hpp>
 #include <kunci/kunci.hpp>
+#include <kunci/url/redis_url.hpp>
+#include <kunci/url/url_list.hpp>
 #endif

@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/engine/scripts/lock_scripts.hpp>
+#include <kunci/url/redis_url.hpp>
 
 #include <hiredis/hiredis.h>
 

@@ -2,12 +2,12 @@
 
 // Where the build has OpenSSL.
 
-#include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/engine/redis/tls/tls_context.hpp>
 #include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
+#include <kunci/url/redis_url.hpp>
 
 #include "server.hpp"
 #include "support/loopback.hpp"

@@ -1,6 +1,6 @@
 // A list is complete or says that it is not, and its pages stay small and quick, also while servers fail.
+#include <kunci/adapters/admin/impl/cursor.hpp>
 #include <kunci/admin.hpp>
-#include <kunci/engine/admin/cursor.hpp>
 
 #include "admin_helpers.hpp"
 #include "support/cluster.hpp"

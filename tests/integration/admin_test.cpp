@@ -1,7 +1,7 @@
 // LockAdmin on one server, a Redlock, Sentinel and a cluster. admin_list_test.cpp has lists under faults, and
 // admin_break_test.cpp has many locks at once and the notice period.
+#include <kunci/adapters/admin/impl/outages.hpp>
 #include <kunci/admin.hpp>
-#include <kunci/engine/admin/outages.hpp>
 
 #include "admin_helpers.hpp"
 #include "support/cluster.hpp"

@@ -4,19 +4,19 @@
 set -euo pipefail
 cd "$1"
 
-private_folders='detail|engine'
+private_folders='detail|engine|adapters/[a-z]+/impl'
 
 # Each of these ties the command to the inside of the library. Prefer a public header, but never copy code to avoid one.
 listed='
+kunci/adapters/admin/impl/own_keys.hpp
+kunci/adapters/admin/impl/readings.hpp
+kunci/adapters/admin/impl/servers.hpp
 kunci/detail/companion_key.hpp
 kunci/detail/printable.hpp
 kunci/detail/random_bytes.hpp
 kunci/detail/saved_text.hpp
 kunci/detail/token_kind.hpp
 kunci/detail/whole_number.hpp
-kunci/engine/admin/own_keys.hpp
-kunci/engine/admin/readings.hpp
-kunci/engine/admin/servers.hpp
 kunci/engine/protocol/node/lease_terms.hpp
 kunci/engine/redis/cluster/layout.hpp
 kunci/engine/redis/cluster/layout_vote.hpp

@@ -10,7 +10,7 @@ failures=0
 # tree HEADER LINE: a small sound tree, with LINE added to HEADER.
 tree() {
     rm -rf "$work/kunci"
-    mkdir -p "$work"/kunci/{adapters,connection,detail/os,engine/{redis/cluster,stray,threads,protocol/{node,quorum}},testing}
+    mkdir -p "$work"/kunci/{adapters,connection,detail/os,engine/{asio,redis/cluster,stray,threads,protocol/{node,quorum}},testing,url}
     echo '// steady_clock::now()' >"$work/kunci/time.hpp"
     echo '#include <mutex>' >"$work/kunci/clock.hpp"
     echo '#include <kunci/time.hpp>' >"$work/kunci/connection/reply.hpp"
@@ -60,6 +60,9 @@ refuses connection/reply.hpp '#include <hiredis/hiredis.h>' 'only adapters may i
 refuses time.hpp '#include <condition_variable>' '<condition_variable> does not belong'
 refuses time.hpp '#include <kunci/connection/reply.hpp>' 'must not include kunci/connection/reply.hpp'
 refuses distributed_lock.hpp '#include <kunci/adapters/client.hpp>' 'must not include kunci/adapters/client.hpp'
+for header in engine/redis/server.hpp engine/asio/client.hpp url/redis_url.hpp; do
+    refuses $header '#include <kunci/adapters/client.hpp>' 'must not include kunci/adapters/client.hpp'
+done
 refuses distributed_lock.hpp '#include <openssl/sha.h>' 'only adapters may include it'
 refuses kunci.hpp '#include <kunci/testing/manual_clock.hpp>' 'must not include kunci/testing/manual_clock.hpp'
 refuses adapters/client.hpp '#include <kunci/engine/protocol/lease.hpp>' 'must not include kunci/engine/protocol/lease.hpp'

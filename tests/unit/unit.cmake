@@ -26,7 +26,7 @@ list(TRANSFORM sources REPLACE "/[^/]*$" "" OUTPUT_VARIABLE folders)
 list(REMOVE_DUPLICATES folders)
 
 add_unit_program(protocol "protocol|scripts" HEADER_ONLY)
-add_unit_program(redis "adapters|connection|redis" HEADER_ONLY)
+add_unit_program(redis "connection|redis|url" HEADER_ONLY)
 add_unit_program(client ".+")
 
 if(KUNCI_LINT)  # clang-tidy would see each file twice

@@ -1,8 +1,8 @@
 // `kunci break` for several keys, a prefix or a label: shows the locks, asks once, and breaks them in one notice period.
 
+#include <kunci/adapters/admin/impl/own_keys.hpp>
+#include <kunci/adapters/admin/impl/readings.hpp>
 #include <kunci/admin.hpp>
-#include <kunci/engine/admin/own_keys.hpp>
-#include <kunci/engine/admin/readings.hpp>
 
 #include "../answers.hpp"
 #include "../lock_state.hpp"

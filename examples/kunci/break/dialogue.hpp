@@ -2,8 +2,8 @@
 
 // What `kunci break` says to a person, for one lock and for many.
 
+#include <kunci/adapters/admin/impl/own_keys.hpp>
 #include <kunci/admin.hpp>
-#include <kunci/engine/admin/own_keys.hpp>
 
 #include "../durations.hpp"
 #include "../messages.hpp"

@@ -28,5 +28,5 @@ kunci::CallbackLockClient locks{"redis://a"};') && fail 'a URL without hiredis.h
 # An option that AnyOptions lacks could not be given to `DistributedLock locks{url, {...}}`.
 known=$(sed -n '/^struct AnyOptions/,/^};/p' "$include/impl/any_options.hpp" | grep -oE '\w+\{\}' | tr -d '{}')
 options=$(sed -nE '/^struct (Client|Hiredis|Lock)Options/,/^};/s/^    [^/ ].* (\w+) = .*/\1/p' \
-    "$include"/{client_options,adapters/hiredis/options,lock_options}.hpp | awk '!seen[$0]++') # two structs have a label
+    "$include"/{client_options,hiredis_options,lock_options}.hpp | awk '!seen[$0]++') # two structs have a label
 diff <(echo "$known") <(echo "$options") || fail 'AnyOptions must have all options, in their order'

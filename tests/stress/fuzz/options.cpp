@@ -2,12 +2,12 @@
 //
 // The first digit of the input chooses the subject. See `run`.
 
-#include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/engine/protocol/client/client_state.hpp>
 #include <kunci/engine/redis/net/target.hpp>
+#include <kunci/hiredis_options.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>

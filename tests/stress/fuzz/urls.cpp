@@ -1,7 +1,7 @@
 // Any text as a Redis URL. The input is a URL, and on a second line a password to put into it.
 
-#include <kunci/adapters/hiredis/redis_url.hpp>
-#include <kunci/adapters/hiredis/url_list.hpp>
+#include <kunci/url/redis_url.hpp>
+#include <kunci/url/url_list.hpp>
 
 #include "stress/fuzz/checks.hpp"
 #include "stress/fuzz/input.hpp"

@@ -1,12 +1,12 @@
 #pragma once
 
+#include <kunci/adapters/admin/impl/breaker.hpp>
+#include <kunci/adapters/admin/impl/listing.hpp>
+#include <kunci/adapters/admin/impl/selection.hpp>
+#include <kunci/adapters/admin/impl/servers.hpp>
+#include <kunci/adapters/admin/impl/tenures.hpp>
 #include <kunci/adapters/admin/lock_admin.hpp>
 #include <kunci/adapters/admin/types.hpp>
-#include <kunci/engine/admin/breaker.hpp>
-#include <kunci/engine/admin/listing.hpp>
-#include <kunci/engine/admin/selection.hpp>
-#include <kunci/engine/admin/servers.hpp>
-#include <kunci/engine/admin/tenures.hpp>
 
 #include <memory>
 #include <optional>

@@ -4,9 +4,9 @@
 #include <kunci/adapters/hiredis/clients.hpp>
 #include <kunci/adapters/hiredis/connections.hpp>
 #include <kunci/adapters/hiredis/from_urls.hpp>
-#include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/connection/from_url.hpp>
+#include <kunci/hiredis_options.hpp>
 
 #include <memory>
 #include <optional>

@@ -2,7 +2,6 @@
 
 #include <kunci/adapters/asio/lock_operations.hpp>
 #include <kunci/adapters/hiredis/from_urls.hpp>
-#include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/connection/async_connection.hpp>
 #include <kunci/connection/from_url.hpp>
@@ -10,6 +9,7 @@
 #include <kunci/engine/asio/callback_nodes.hpp>
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/polled_nodes.hpp>
+#include <kunci/hiredis_options.hpp>
 #include <kunci/impl/any_options.hpp>
 
 #include <concepts>

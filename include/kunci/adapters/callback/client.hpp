@@ -3,14 +3,14 @@
 #include <kunci/adapters/asio/clients.hpp>
 #include <kunci/adapters/callback/error.hpp>
 #include <kunci/adapters/callback/guard.hpp>
+#include <kunci/adapters/callback/impl/launch.hpp>
 #include <kunci/adapters/hiredis/from_urls.hpp>
-#include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/async_lock_options.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/connection/async_connection.hpp>
 #include <kunci/engine/asio/operations.hpp>
-#include <kunci/engine/callback/launch.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
+#include <kunci/hiredis_options.hpp>
 #include <kunci/impl/any_options.hpp>
 #include <kunci/lock_holders.hpp>
 #include <kunci/lock_token.hpp>

@@ -2,8 +2,8 @@
 
 #include <kunci/adapters/asio/guard.hpp>
 #include <kunci/adapters/asio/multi_guard.hpp>
+#include <kunci/adapters/callback/impl/launch.hpp>
 #include <kunci/engine/asio/operations.hpp>
-#include <kunci/engine/callback/launch.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_token.hpp>

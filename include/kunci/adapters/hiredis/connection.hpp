@@ -1,7 +1,5 @@
 #pragma once
 
-#include <kunci/adapters/hiredis/options.hpp>
-#include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/connection/async_connection.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
@@ -9,7 +7,9 @@
 #include <kunci/connection/recall.hpp>
 #include <kunci/detail/mode.hpp>
 #include <kunci/detail/slot_owner.hpp>
+#include <kunci/hiredis_options.hpp>
 #include <kunci/time.hpp>
+#include <kunci/url/redis_url.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
@@ -11,6 +10,7 @@
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/target.hpp>
 #include <kunci/engine/redis/sentinel/sentinels.hpp>
+#include <kunci/hiredis_options.hpp>
 
 #include <atomic>
 #include <functional>

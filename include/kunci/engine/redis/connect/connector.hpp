@@ -1,7 +1,5 @@
 #pragma once
 
-#include <kunci/adapters/hiredis/options.hpp>
-#include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
@@ -21,7 +19,9 @@
 #include <kunci/engine/redis/net/target.hpp>
 #include <kunci/engine/redis/net/url_hosts.hpp>
 #include <kunci/errc.hpp>
+#include <kunci/hiredis_options.hpp>
 #include <kunci/time.hpp>
+#include <kunci/url/redis_url.hpp>
 
 #include <algorithm>
 #include <array>

@@ -1,12 +1,12 @@
 #pragma once
 
-#include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/errc.hpp>
+#include <kunci/hiredis_options.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>

@@ -1,7 +1,5 @@
 #pragma once
 
-#include <kunci/adapters/hiredis/options.hpp>
-#include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/error_phrases.hpp>
 #include <kunci/connection/outcome.hpp>
@@ -16,7 +14,9 @@
 #include <kunci/engine/redis/net/reply_parts.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/error.hpp>
+#include <kunci/hiredis_options.hpp>
 #include <kunci/time.hpp>
+#include <kunci/url/redis_url.hpp>
 
 #include <algorithm>
 #include <chrono>

@@ -1,11 +1,11 @@
 #pragma once
 
-#include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/redis/net/endpoint.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
+#include <kunci/url/redis_url.hpp>
 
 #include <netdb.h>
 

@@ -1,8 +1,8 @@
 #pragma once
 
-#include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/detail/os/descriptor.hpp>
 #include <kunci/engine/redis/net/socket.hpp>
+#include <kunci/hiredis_options.hpp>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -4,12 +4,12 @@
 // that a searched server has too. That misses a lock if the server got its key back only afterwards, as after a flush.
 // Hence a list begins with the server that has the most keys.
 
+#include <kunci/adapters/admin/impl/cursor.hpp>
+#include <kunci/adapters/admin/impl/servers.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/whole_number.hpp>
-#include <kunci/engine/admin/cursor.hpp>
-#include <kunci/engine/admin/servers.hpp>
 
 #include <algorithm>
 #include <cstddef>

@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/adapters/callback/error.hpp>
-#include <kunci/engine/callback/call.hpp>
+#include <kunci/adapters/callback/impl/call.hpp>
 #include <kunci/error.hpp>
 
 #include <coroutine>

@@ -5,18 +5,18 @@
 // A holder learns of that only from its next heartbeat or refresh. If the key were just deleted, a waiter would work
 // beside it until then. So the key first gets a mark, and expires after the notice period.
 
+#include <kunci/adapters/admin/impl/own_keys.hpp>
+#include <kunci/adapters/admin/impl/readings.hpp>
+#include <kunci/adapters/admin/impl/replacement.hpp>
+#include <kunci/adapters/admin/impl/servers.hpp>
+#include <kunci/adapters/admin/impl/spared_keys.hpp>
+#include <kunci/adapters/admin/impl/tenures.hpp>
 #include <kunci/adapters/admin/types.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/engine/admin/own_keys.hpp>
-#include <kunci/engine/admin/readings.hpp>
-#include <kunci/engine/admin/replacement.hpp>
-#include <kunci/engine/admin/servers.hpp>
-#include <kunci/engine/admin/spared_keys.hpp>
-#include <kunci/engine/admin/tenures.hpp>
 #include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/scripts/queue_scripts.hpp>
 #include <kunci/engine/scripts/script.hpp>

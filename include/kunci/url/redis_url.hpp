@@ -1,14 +1,14 @@
 #pragma once
 
-#include <kunci/adapters/hiredis/url_builder.hpp>
-#include <kunci/adapters/hiredis/url_forms.hpp>
-#include <kunci/adapters/hiredis/url_parameters.hpp>
-#include <kunci/adapters/hiredis/url_text.hpp>
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/detail/algo.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/detail/saved_text.hpp>
 #include <kunci/detail/whole_number.hpp>
+#include <kunci/url/url_builder.hpp>
+#include <kunci/url/url_forms.hpp>
+#include <kunci/url/url_parameters.hpp>
+#include <kunci/url/url_text.hpp>
 
 #include <arpa/inet.h>
 

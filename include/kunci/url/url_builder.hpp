@@ -1,8 +1,8 @@
 #pragma once
 
-#include <kunci/adapters/hiredis/url_parameters.hpp>
-#include <kunci/adapters/hiredis/url_text.hpp>
 #include <kunci/detail/printable.hpp>
+#include <kunci/url/url_parameters.hpp>
+#include <kunci/url/url_text.hpp>
 
 #include <optional>
 #include <string>

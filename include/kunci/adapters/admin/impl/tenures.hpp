@@ -6,12 +6,12 @@
 //   for `released`  that digest, and then the end of the key on each server, in ms since 1970
 //   for a group     the digest of "@" and the member, for each member
 
+#include <kunci/adapters/admin/impl/readings.hpp>
+#include <kunci/adapters/admin/impl/servers.hpp>
 #include <kunci/adapters/admin/types.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/engine/admin/readings.hpp>
-#include <kunci/engine/admin/servers.hpp>
 #include <kunci/engine/scripts/admin_scripts.hpp>
 #include <kunci/engine/scripts/script.hpp>
 #include <kunci/error.hpp>

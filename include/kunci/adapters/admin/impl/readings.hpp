@@ -2,9 +2,9 @@
 
 // Reads what the servers know about locks: first the keys, and then what GET cannot tell.
 
+#include <kunci/adapters/admin/impl/server_calls.hpp>
+#include <kunci/adapters/admin/impl/servers.hpp>
 #include <kunci/adapters/admin/types.hpp>
-#include <kunci/engine/admin/server_calls.hpp>
-#include <kunci/engine/admin/servers.hpp>
 #include <kunci/engine/protocol/queries/holders_query.hpp>
 #include <kunci/engine/scripts/sha1.hpp>
 #include <kunci/lock_holders.hpp>

@@ -1,10 +1,10 @@
 #pragma once
 
+#include <kunci/adapters/admin/impl/outages.hpp>
 #include <kunci/adapters/hiredis/connection.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/assert.hpp>
-#include <kunci/engine/admin/outages.hpp>
 #include <kunci/error.hpp>
 #include <kunci/time.hpp>
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/adapters/callback/impl/private_loop.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/is_locked.hpp>
@@ -8,7 +9,6 @@
 #include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/asio/call.hpp>
-#include <kunci/engine/callback/private_loop.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/error.hpp>

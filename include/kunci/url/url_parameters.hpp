@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/adapters/hiredis/url_text.hpp>
+#include <kunci/url/url_text.hpp>
 
 #include <array>
 #include <string_view>

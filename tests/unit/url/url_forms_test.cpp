@@ -1,7 +1,7 @@
 // The connection strings of other clients.
 
-#include <kunci/adapters/hiredis/redis_url.hpp>
-#include <kunci/adapters/hiredis/url_list.hpp>
+#include <kunci/url/redis_url.hpp>
+#include <kunci/url/url_list.hpp>
 
 #include "support/mentions.hpp"
 #include "support/thrown_by.hpp"

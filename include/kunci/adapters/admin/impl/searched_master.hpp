@@ -1,12 +1,12 @@
 #pragma once
 
+#include <kunci/adapters/admin/impl/cursor.hpp>
+#include <kunci/adapters/admin/impl/servers.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_info.hpp>
 #include <kunci/detail/slot_owner.hpp>
-#include <kunci/engine/admin/cursor.hpp>
-#include <kunci/engine/admin/servers.hpp>
 #include <kunci/engine/redis/cluster/layout.hpp>
 #include <kunci/engine/redis/cluster/slot_ranges.hpp>
 #include <kunci/error.hpp>

@@ -1,17 +1,17 @@
 #pragma once
 
+#include <kunci/adapters/admin/impl/cursor.hpp>
+#include <kunci/adapters/admin/impl/own_keys.hpp>
+#include <kunci/adapters/admin/impl/readings.hpp>
+#include <kunci/adapters/admin/impl/search_order.hpp>
+#include <kunci/adapters/admin/impl/searched_master.hpp>
+#include <kunci/adapters/admin/impl/servers.hpp>
+#include <kunci/adapters/admin/impl/tenures.hpp>
 #include <kunci/adapters/admin/types.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/slot_owner.hpp>
-#include <kunci/engine/admin/cursor.hpp>
-#include <kunci/engine/admin/own_keys.hpp>
-#include <kunci/engine/admin/readings.hpp>
-#include <kunci/engine/admin/search_order.hpp>
-#include <kunci/engine/admin/searched_master.hpp>
-#include <kunci/engine/admin/servers.hpp>
-#include <kunci/engine/admin/tenures.hpp>
 #include <kunci/error.hpp>
 #include <kunci/time.hpp>
 

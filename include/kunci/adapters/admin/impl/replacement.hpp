@@ -3,15 +3,15 @@
 // The step of a break that writes: it replaces a tenure by a mark, on each server whose key still has that tenure.
 // So a client that has acquired the lock since then keeps it.
 
+#include <kunci/adapters/admin/impl/own_keys.hpp>
+#include <kunci/adapters/admin/impl/readings.hpp>
+#include <kunci/adapters/admin/impl/servers.hpp>
+#include <kunci/adapters/admin/impl/tenures.hpp>
 #include <kunci/adapters/admin/types.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/assert.hpp>
-#include <kunci/engine/admin/own_keys.hpp>
-#include <kunci/engine/admin/readings.hpp>
-#include <kunci/engine/admin/servers.hpp>
-#include <kunci/engine/admin/tenures.hpp>
 #include <kunci/engine/scripts/admin_scripts.hpp>
 #include <kunci/engine/scripts/script.hpp>
 #include <kunci/error.hpp>

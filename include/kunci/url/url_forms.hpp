@@ -1,12 +1,12 @@
 #pragma once
 
-#include <kunci/adapters/hiredis/url_builder.hpp>
-#include <kunci/adapters/hiredis/url_parameters.hpp>
-#include <kunci/adapters/hiredis/url_text.hpp>
 #include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/saved_text.hpp>
 #include <kunci/detail/whole_number.hpp>
+#include <kunci/url/url_builder.hpp>
+#include <kunci/url/url_parameters.hpp>
+#include <kunci/url/url_text.hpp>
 
 #include <array>
 #include <cctype>

@@ -1,4 +1,4 @@
-#include <kunci/adapters/hiredis/url_list.hpp>
+#include <kunci/url/url_list.hpp>
 
 #include "support/thrown_by.hpp"
 

@@ -1,10 +1,10 @@
 #pragma once
 
-#include <kunci/adapters/hiredis/redis_url.hpp>
-#include <kunci/adapters/hiredis/url_forms.hpp>
-#include <kunci/adapters/hiredis/url_text.hpp>
 #include <kunci/detail/algo.hpp>
 #include <kunci/detail/saved_text.hpp>
+#include <kunci/url/redis_url.hpp>
+#include <kunci/url/url_forms.hpp>
+#include <kunci/url/url_text.hpp>
 
 #include <algorithm>
 #include <cstddef>

@@ -1,8 +1,8 @@
 #pragma once
 
 #include <kunci/adapters/callback/error.hpp>
-#include <kunci/engine/callback/awaitable.hpp>
-#include <kunci/engine/callback/call.hpp>
+#include <kunci/adapters/callback/impl/awaitable.hpp>
+#include <kunci/adapters/callback/impl/call.hpp>
 
 #include <concepts>
 #include <cstddef>

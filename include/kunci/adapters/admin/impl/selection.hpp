@@ -2,13 +2,13 @@
 
 // Finds the locks that a `LockSelection` means.
 
+#include <kunci/adapters/admin/impl/listing.hpp>
+#include <kunci/adapters/admin/impl/readings.hpp>
+#include <kunci/adapters/admin/impl/servers.hpp>
+#include <kunci/adapters/admin/impl/spared_keys.hpp>
+#include <kunci/adapters/admin/impl/tenures.hpp>
 #include <kunci/adapters/admin/types.hpp>
 #include <kunci/detail/printable.hpp>
-#include <kunci/engine/admin/listing.hpp>
-#include <kunci/engine/admin/readings.hpp>
-#include <kunci/engine/admin/servers.hpp>
-#include <kunci/engine/admin/spared_keys.hpp>
-#include <kunci/engine/admin/tenures.hpp>
 #include <kunci/lock_token.hpp>
 
 #include <chrono>

@@ -1,4 +1,4 @@
-#include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/url/redis_url.hpp>
 
 #include "support/thrown_by.hpp"
 

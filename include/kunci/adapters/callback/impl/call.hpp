@@ -1,9 +1,9 @@
 #pragma once
 
 #include <kunci/adapters/callback/error.hpp>
+#include <kunci/adapters/callback/impl/dispatcher.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/engine/asio/operations.hpp>
-#include <kunci/engine/callback/dispatcher.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/error.hpp>

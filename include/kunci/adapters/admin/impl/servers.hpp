@@ -2,6 +2,8 @@
 
 // Sends any commands to all servers of a lock at once, and keeps each server's answer apart.
 
+#include <kunci/adapters/admin/impl/outages.hpp>
+#include <kunci/adapters/admin/impl/server_calls.hpp>
 #include <kunci/adapters/hiredis/connection.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/connection/command.hpp>
@@ -10,8 +12,6 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/detail/assert.hpp>
-#include <kunci/engine/admin/outages.hpp>
-#include <kunci/engine/admin/server_calls.hpp>
 #include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/script_errors.hpp>

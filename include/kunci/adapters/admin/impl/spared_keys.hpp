@@ -3,12 +3,12 @@
 // Decides which keys a break of many locks leaves alone. An application may keep its data under the key prefix, so a key
 // counts as a lock only if kunci can have written it. design/formats.md has the formats.
 
+#include <kunci/adapters/admin/impl/own_keys.hpp>
+#include <kunci/adapters/admin/impl/readings.hpp>
+#include <kunci/adapters/admin/impl/servers.hpp>
+#include <kunci/adapters/admin/impl/tenures.hpp>
 #include <kunci/adapters/admin/types.hpp>
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/engine/admin/own_keys.hpp>
-#include <kunci/engine/admin/readings.hpp>
-#include <kunci/engine/admin/servers.hpp>
-#include <kunci/engine/admin/tenures.hpp>
 #include <kunci/engine/scripts/queue_functions.hpp>
 #include <kunci/lock_label.hpp>
 #include <kunci/lock_token.hpp>
