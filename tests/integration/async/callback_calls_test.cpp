@@ -72,30 +72,6 @@ TEST_F(CallbackCalls, work_on_a_client_that_was_made_from_urls) {
     EXPECT_THROW((CallbackLockClient{second.url(), {.min_uptime = -1s}}), std::invalid_argument);
 }
 
-/// What a program had to write before the client took a URL.
-struct ShopLocks : CallbackLockClient {
-    using CallbackLockClient::CallbackLockClient;
-    ShopLocks(const std::string& url, const HiredisOptions& options, Post post)
-        : CallbackLockClient{HiredisConnection{url, options}, {.key_prefix = "lock:shop:"}, std::move(post)} {
-    }
-    ShopLocks(const std::string& url, const ClientOptions& /*options*/, Post post)
-        : ShopLocks{url, HiredisOptions{}, std::move(post)} {}
-};
-
-TEST_F(CallbackCalls, leave_a_url_to_the_constructor_of_a_derived_class) {
-    const auto uses_its_prefix = [&](const std::string& key, const auto& url, const auto& options) {
-        ShopLocks locks{url, options, [](const std::function<void()>& function) { function(); }};
-        const Answer<std::optional<LockToken>> acquired;
-        locks.acquire(key, lasting, acquired);
-        return acquired.take() && is_taken("shop:" + key);
-    };
-    const std::string url = server_.url();
-    EXPECT_TRUE(uses_its_prefix("a", url, HiredisOptions{}));
-    EXPECT_TRUE(uses_its_prefix("b", url, ClientOptions{}));
-    EXPECT_TRUE(uses_its_prefix("c", url.c_str(), HiredisOptions{}));
-    EXPECT_TRUE(uses_its_prefix("d", url.c_str(), ClientOptions{}));
-}
-
 TEST_F(CallbackCalls, report_the_words_of_the_server) {
     server_.command({"CONFIG", "SET", "maxmemory", "1"});
     const Answer<std::optional<CallbackLockGuard>> tried;

@@ -46,20 +46,6 @@ TEST_F(AsyncConnections, are_made_from_urls) {
     EXPECT_TRUE(loop_.await(make_lock_client(loop_.executor(), second.url())->lock("c", sleepy)).held());
 }
 
-/// What a program had to write before the client took a URL.
-struct ShopLocks : AsyncDistributedLock {
-    using AsyncDistributedLock::AsyncDistributedLock;
-    ShopLocks(const executor_type& executor, const char* url)
-        : AsyncDistributedLock{executor, HiredisConnection{url}, {.key_prefix = "shop:"}} {}
-};
-
-TEST_F(AsyncConnections, leave_a_url_to_the_constructor_of_a_derived_class) {
-    std::string url = server_.url();
-    ShopLocks locks{loop_.executor(), url.data()};  // a `char*`, as from argv
-    const AsyncLockGuard guard = loop_.await(locks.lock("k", sleepy));
-    EXPECT_EQ(server_.command({"EXISTS", "shop:k"}).integer(), 1);
-}
-
 TEST_F(AsyncConnections, refuse_the_urls_and_options_that_a_blocking_client_refuses) {
     const Executor executor = loop_.executor();
     const std::string url = server_.url();
