@@ -29,4 +29,8 @@ class ReplyKinds {
     std::uint8_t bits_ = all;
 };
 
+inline constexpr ReplyKinds integer_reply{Reply::Kind::integer};
+inline constexpr ReplyKinds array_reply{Reply::Kind::array};
+inline constexpr ReplyKinds status_or_nil{Reply::Kind::status, Reply::Kind::nil};
+
 }  // namespace kunci::detail

@@ -139,7 +139,7 @@ TEST_F(SubmittingTest, passes_on_a_reply_that_comes_after_its_caller_has_left) {
     const auto late_reply =
         std::make_shared<LateReply>([](const Reply&) noexcept { return LateReply::Result::granted; });
     Command command{"A"};
-    kunci::detail::annotations_of(command).late_reply = late_reply;
+    annotations_of(command).late_reply = late_reply;
     Connection::Calls{}.submit(connection_, command, clock_.now() + 1h, 0);
     Connection::Calls calls;
     submit(calls, "B");

@@ -102,11 +102,8 @@ class LoopPump final : public tasks::Pump {
     using Calls = Commands::Calls;
 
     void send(protocol::Request&& request, TimePoint now) override {
-        submit({{request.node, now, request.deadline},
-                this,
-                request.id,
-                annotations_of(request.command).late_reply},
-               request.command);
+        const auto& late_reply = annotations_of(request.command).late_reply;
+        submit({{request.node, now, request.deadline}, this, request.id, late_reply}, request.command);
     }
 
     void submit(const Commands::Sent& sent, const Command& command) {

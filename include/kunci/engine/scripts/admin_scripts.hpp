@@ -88,8 +88,8 @@ return members
 )lua");
 
 /// A refresh does not change the order. group_functions.hpp describes the key.
-inline constexpr Script tenure_of_group{
-    tenure_of_group_text, "2e54edca62d14db1997cbd7a31579fea41059a34", 1, {Reply::Kind::array}};
+inline constexpr Script tenure_of_group{tenure_of_group_text, "2e54edca62d14db1997cbd7a31579fea41059a34", 1,
+                                        array_reply};
 
 inline constexpr auto break_string_text = joined(replace_function, R"lua(
 local is_rest = kind == '1'
@@ -105,8 +105,8 @@ return -1
 
 /// Replaces a value by a mark, which every client takes for another's lock. The mark expires by itself, so the
 /// caller may die at any time.
-inline constexpr Script break_string{
-    break_string_text, "86e659c6b28b6911c46b951876ddc9af8071a31d", 1, {Reply::Kind::integer}};
+inline constexpr Script break_string{break_string_text, "86e659c6b28b6911c46b951876ddc9af8071a31d", 1,
+                                     integer_reply};
 
 inline constexpr auto break_group_text = joined(replace_function, clock_function, name_constants,
                                                 limit_function, member_functions, stand_in_function, R"lua(
@@ -138,7 +138,7 @@ return math.floor(longest)
 )lua");
 
 /// The same for a group that still has one of the members. If others are to stay, each of the members gets a mark.
-inline constexpr Script break_group{
-    break_group_text, "d5c72633bc40e52785526d25ce7bbb71b9d04af0", 1, {Reply::Kind::integer}};
+inline constexpr Script break_group{break_group_text, "d5c72633bc40e52785526d25ce7bbb71b9d04af0", 1,
+                                    integer_reply};
 
 }  // namespace kunci::detail::scripts

@@ -78,8 +78,8 @@ return {1, left, number, now}
 ///
 /// A repeated claim passes the token that the tenure already has, without the limit `reach`. So does a
 /// claim that restores the key on a node that lost it. The counter is then raised to at least that token.
-inline constexpr Script fenced_claim{
-    fenced_claim_text, "b8c26f38af59ef78f5b0c5d08c04c6b651da2ee3", 2, {Reply::Kind::array}};
+inline constexpr Script fenced_claim{fenced_claim_text, "b8c26f38af59ef78f5b0c5d08c04c6b651da2ee3", 2,
+                                     array_reply};
 
 inline constexpr auto next_number_text = joined(R"lua(-- KEYS: the fencing counter of a lock
 -- ARGV: the lock's ttl in ms; then, or missing, the counter's retention in ms
@@ -96,8 +96,8 @@ return number
 
 /// The half of `fenced_claim` that advances the counter. It does not look at the lock. A cluster runs no script
 /// with two keys while their slot is being moved; engine/protocol/acquire/fencing_steps.hpp then uses this one.
-inline constexpr Script next_number{
-    next_number_text, "b0e680c1dad5ab412f598c3995666da418924ff8", 1, {Reply::Kind::integer}};
+inline constexpr Script next_number{next_number_text, "b0e680c1dad5ab412f598c3995666da418924ff8", 1,
+                                    integer_reply};
 
 inline constexpr auto fenced_get_text = joined(store_keys, R"lua(-- ARGV: the fencing token
 -- returns {1, the value or nil}, or {0, the newer token}
@@ -118,8 +118,8 @@ return {1, value}
 /// If the data key is also a lock key, the value is stored under the spare key. The script takes the data key
 /// for a lock key if it has a fencing counter. The exception is a data key that never expires, because every
 /// lock has a TTL. Once a value is under the spare key, it stays there.
-inline constexpr Script fenced_get{
-    fenced_get_text, "bd3808becaa580abcdfd6537ca8a861a15150cf3", 2, {Reply::Kind::array}};
+inline constexpr Script fenced_get{fenced_get_text, "bd3808becaa580abcdfd6537ca8a861a15150cf3", 2,
+                                   array_reply};
 
 inline constexpr auto fenced_set_text = joined(store_keys, R"lua(-- ARGV: the fencing token, and the value
 -- returns {1}, or {0, the newer token}
@@ -136,7 +136,7 @@ return {1}
 
 /// Writes a value for a holder of the lock that protects it. Refuses if a newer holder has accessed the
 /// value. The keys are the same as for `fenced_get`.
-inline constexpr Script fenced_set{
-    fenced_set_text, "5f99b5d29b8dc2f022ea48f9dd2065e3758ff66d", 2, {Reply::Kind::array}};
+inline constexpr Script fenced_set{fenced_set_text, "5f99b5d29b8dc2f022ea48f9dd2065e3758ff66d", 2,
+                                   array_reply};
 
 }  // namespace kunci::detail::scripts

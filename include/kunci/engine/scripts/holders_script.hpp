@@ -83,7 +83,6 @@ return {limit, is_counted and waiters or -1, #tally.list + unseen, tally.reserve
 /// - It looks at a bounded number of members, limits and waiters. Those beyond count as holders, and as alive.
 /// - It starts with the members that end first. Reservations are short, so they are among those.
 /// - The queue is counted with ZRANK, because its rights do not include ZCARD.
-inline constexpr Script holders{
-    holders_text, "1428b0fc36e6d6c19c6dbf7b03291539841eb98b", 3, {Reply::Kind::array}};
+inline constexpr Script holders{holders_text, "1428b0fc36e6d6c19c6dbf7b03291539841eb98b", 3, array_reply};
 
 }  // namespace kunci::detail::scripts

@@ -95,8 +95,7 @@ return {1, left}
 ///
 /// A lock that is reserved for the waiter with this token counts as free: see queue_functions.hpp. A shared lock
 /// gives WRONGTYPE, and keeps the writer intent: see group_functions.hpp.
-inline constexpr Script claim{
-    claim_text, "138a9cfa4c826a2bb096fc39f44789c8f780ca85", 1, {Reply::Kind::array}};
+inline constexpr Script claim{claim_text, "138a9cfa4c826a2bb096fc39f44789c8f780ca85", 1, array_reply};
 
 /// Returns the digest that `claim` reports for a holder with this token. The digest distinguishes holders
 /// without revealing their tokens.
@@ -133,8 +132,7 @@ return left
 /// and the key still expires at the wall-clock time that its holder expects. A longer refresh by another
 /// client changes that time, so it is not mistaken for a step. If the Redis user may not call TIME, the
 /// script never shortens the key.
-inline constexpr Script refresh{
-    refresh_text, "1caeb460efdfa8a8902e688c36a38f05c6fd6ab3", 1, {Reply::Kind::integer}};
+inline constexpr Script refresh{refresh_text, "1caeb460efdfa8a8902e688c36a38f05c6fd6ab3", 1, integer_reply};
 
 /// Deletes the key if it holds the token, so another holder's lock is never touched. With `keep_for`, leaves the
 /// key taken for that long instead. The value then becomes "released", so that a late command with the token
@@ -149,8 +147,6 @@ if not keep_for then return redis.call('del', KEYS[1]) end
 if not redis.pcall('set', KEYS[1], 'released', 'px', keep_for).err then return 1 end
 return redis.call('pexpire', KEYS[1], keep_for)
 )lua",
-    "a834a288ebf57dfd662c2881be4e24d87d36949a",
-    1,
-    {Reply::Kind::integer}};
+    "a834a288ebf57dfd662c2881be4e24d87d36949a", 1, integer_reply};
 
 }  // namespace kunci::detail::scripts

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/connection/command.hpp>
-#include <kunci/connection/reply.hpp>
 #include <kunci/connection/reply_kinds.hpp>
 #include <kunci/detail/assert.hpp>
 

@@ -300,7 +300,7 @@ class Network {
         if (befalls(Mishap::Kind::second_copy, *message, world_.likelihoods.second_copy)) {
             const auto copy = std::make_shared<Message>(*message);
             copy->inbox = nullptr;
-            kunci::detail::annotations_of(copy->command).late_reply = nullptr;
+            annotations_of(copy->command).late_reply = nullptr;
             copy->is_copy = true;
             timeline_.plan(message->arrives + lateness(*message, Mishap::Kind::second_copy),
                            [this, copy] { arrive(copy); });
@@ -333,7 +333,7 @@ class Network {
                 << in_words(reply);
         });
         if (!in_trouble && observer_ != nullptr) observer_->on_executed(*message);
-        if ((message->inbox == nullptr && !kunci::detail::annotations_of(message->command).late_reply) ||
+        if ((message->inbox == nullptr && !annotations_of(message->command).late_reply) ||
             befalls(Mishap::Kind::lost_reply, *message, world_.likelihoods.lost_reply))
             return;
         const Duration at = std::max(timeline_.now() + latency(*message, 2), link.last_reply);
@@ -352,10 +352,8 @@ class Network {
     }
 
     static void settle(Message& message, Outcome outcome) {
-        kunci::detail::protocol::fill_late_reply(kunci::detail::annotations_of(message.command).late_reply,
-                                                 outcome);
-        kunci::detail::annotations_of(message.command).late_reply =
-            nullptr;  // after a fault, no reply comes any more
+        kunci::detail::protocol::fill_late_reply(annotations_of(message.command).late_reply, outcome);
+        annotations_of(message.command).late_reply = nullptr;  // after a fault, no reply comes any more
         if (message.inbox == nullptr) return;
         std::exchange(message.inbox, nullptr)->take({message.tag, std::move(outcome)});
     }

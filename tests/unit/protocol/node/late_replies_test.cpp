@@ -32,8 +32,8 @@ Request try_without_far_node(LeaseScript& s, const Outcome& near) {
 }
 
 void reply_late(const Request& acquire, const Outcome& outcome) {
-    ASSERT_NE(kunci::detail::annotations_of(acquire.command).late_reply, nullptr);
-    kunci::detail::annotations_of(acquire.command).late_reply->note(outcome.reply());
+    ASSERT_NE(annotations_of(acquire.command).late_reply, nullptr);
+    annotations_of(acquire.command).late_reply->note(outcome.reply());
 }
 
 /// Releases as the background does, and returns the number of requests. None finds a key. `in_flight` is called with
@@ -114,8 +114,7 @@ TEST(LateRepliesTest, are_no_longer_expected_from_a_node_that_hangs) {
     try_without_far_node(s, LeaseScript::taken());
     for (int i = 0; i < 100; ++i) {
         const Request acquire = try_without_far_node(s, LeaseScript::claim_refused(9));
-        if (kunci::detail::annotations_of(acquire.command).late_reply)
-            reply_late(acquire, LeaseScript::claim_refused(9));
+        if (annotations_of(acquire.command).late_reply) reply_late(acquire, LeaseScript::claim_refused(9));
     }
     EXPECT_TRUE(s.lease.key_on_nodes().late_replies.empty());
     EXPECT_GT(releases_of(s), for_a_ttl) << "the first acquire may still come";
@@ -145,7 +144,7 @@ TEST(LateRepliesTest, reach_the_release_of_a_token) {
 TEST(LateRepliesTest, cost_a_single_server_nothing) {
     LeaseScript s;
     s.lease.begin({});
-    EXPECT_EQ(kunci::detail::annotations_of(s.request().command).late_reply, nullptr);
+    EXPECT_EQ(annotations_of(s.request().command).late_reply, nullptr);
 }
 
 }  // namespace kunci::detail::protocol::late_replies_test

@@ -208,7 +208,7 @@ TEST_F(TranslationTest, never_replaces_a_refresh_that_could_shorten_the_key) {
 
 TEST_F(TranslationTest, offers_the_digest_of_a_long_script_while_the_server_is_known_to_take_evalsha) {
     const auto digest_of = [&](const Command& command) {
-        return kunci::detail::annotations_of(protocol::Translation{command, facts_}.command()).offered_digest;
+        return annotations_of(protocol::Translation{command, facts_}.command()).offered_digest;
     };
     EXPECT_EQ(digest_of(commands_.hand_over(text)), nullptr);
     static_cast<void>(facts_.note(Reply::error("NOSCRIPT No matching script")));
@@ -224,7 +224,7 @@ TEST_F(TranslationTest, insists_on_the_text_once_if_an_offered_digest_has_not_se
     protocol::Translation translation{commands_.hand_over(text), facts_};
     ASSERT_FALSE(translation.is_over(no_script));
     EXPECT_EQ(translation.command().name(), "EVAL");
-    EXPECT_EQ(kunci::detail::annotations_of(translation.command()).offered_digest, nullptr);
+    EXPECT_EQ(annotations_of(translation.command()).offered_digest, nullptr);
     EXPECT_TRUE(translation.is_over(no_script));
 
     reply("EVAL", Reply::error("ERR user_script:1: it has failed halfway"));

@@ -83,7 +83,7 @@ class LockCommands {
     [[nodiscard, gnu::flatten]] Command set(Duration ttl) const {
         KUNCI_ASSERT(is_whole_ms(ttl));
         Command command = Command::formatted("$3\r\nSET\r\n", 1);
-        annotations_of(command).replies = replies_of_set;
+        annotations_of(command).replies = status_or_nil;
         command.set_grant_test(&grants_set).add_key(key_).add(token_);
         if (ttl % std::chrono::seconds{1} == Duration::zero()) {
             command.add_formatted("$2\r\nNX\r\n$2\r\nEX\r\n", 2).add(ttl / std::chrono::seconds{1});
@@ -203,7 +203,6 @@ class LockCommands {
 
   private:
     static constexpr std::size_t longest_key_with_queue = 4096;
-    static constexpr ReplyKinds replies_of_set{Reply::Kind::status, Reply::Kind::nil};
 
     [[nodiscard]] static std::int64_t in_ms(Duration time) { return time / std::chrono::milliseconds{1}; }
 

@@ -74,7 +74,7 @@ class OwnCommands {
         KUNCI_ASSERT(means != Means::script && means != Means::cas);
         if (means == Means::set_ifeq) return set_if_equal("released").add("PXAT").add(1);  // in 1970
         const char* name = means == Means::delex ? "DELEX" : means == Means::delifeq ? "DELIFEQ" : "CAD";
-        Command command = command_with_replies(name, {Reply::Kind::integer});
+        Command command = command_with_replies(name, integer_reply);
         command.add_key(key_);
         if (means == Means::delex) command.add("IFEQ");
         command.add(token_);
@@ -86,7 +86,7 @@ class OwnCommands {
         KUNCI_ASSERT(means == Means::set_ifeq || means == Means::cas);
         Command command =
             means == Means::cas
-                ? command_with_replies("CAS", {Reply::Kind::integer}).add_key(key_).add(token_).add(value)
+                ? command_with_replies("CAS", integer_reply).add_key(key_).add(token_).add(value)
                 : set_if_equal(value);
         command.add("PX").add(ttl_in_ms);
         return command;
@@ -101,11 +101,7 @@ class OwnCommands {
 
   private:
     [[nodiscard]] Command set_if_equal(std::string_view value) const {
-        return command_with_replies("SET", {Reply::Kind::status, Reply::Kind::nil})
-            .add_key(key_)
-            .add(value)
-            .add("IFEQ")
-            .add(token_);
+        return command_with_replies("SET", status_or_nil).add_key(key_).add(value).add("IFEQ").add(token_);
     }
 
     std::string_view key_;
@@ -158,8 +154,8 @@ class Translation {
         const std::string& error = outcome.reply().text();
         if (annotations_of(original_).offered_digest != nullptr &&
             (wants_script_text(error) || may_refuse_evalsha(error))) {
-            annotations_of(original_).offered_digest =
-                nullptr;  // a proxy may have sent the text to another server
+            // A proxy may have sent the text to another server.
+            annotations_of(original_).offered_digest = nullptr;
             return false;
         }
         if (means_ != Means::script && error.starts_with("ERR Key should be of string type")) {

@@ -25,9 +25,7 @@ class TtlQuery {
 
     [[nodiscard]] std::optional<Request> next_request(TimePoint /*now*/) {
         if (asked_ == nodes_) return std::nullopt;
-        const auto make = [this] {
-            return command_with_replies("PTTL", {Reply::Kind::integer}).add_key(key_);
-        };
+        const auto make = [this] { return command_with_replies("PTTL", integer_reply).add_key(key_); };
         ++asked_;
         return Request{asked_ - 1, asked_, Verb::claim, make, deadline_, false};
     }

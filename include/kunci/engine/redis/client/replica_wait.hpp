@@ -47,7 +47,7 @@ class ReplicaWait {
         constexpr Duration longest = std::chrono::milliseconds{500};
         const Duration limit =
             std::clamp(saturating_until(now, latest_deadline_.value_or(now)) / 4, shortest, longest);
-        return command_with_replies("WAIT", {Reply::Kind::integer}).add(replicas).add(limit / shortest);
+        return command_with_replies("WAIT", integer_reply).add(replicas).add(limit / shortest);
     }
 
     /// `number`: the sequence number of the WAIT in its pipeline.

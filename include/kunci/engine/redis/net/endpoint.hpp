@@ -97,10 +97,8 @@ struct Addresses {
         const bool is_silence =
             failure == EAI_AGAIN && SteadyClock::now() - begun > std::chrono::milliseconds{900};
         const char* step = is_silence ? "name look-up: no answer: " : "name look-up: ";
-        return {{},
-                step + std::string{::gai_strerror(failure)},
-                temporary,
-                is_silence ? Errc::name_timeout : Errc::name_not_found};
+        const Errc code = is_silence ? Errc::name_timeout : Errc::name_not_found;
+        return {{}, step + std::string{::gai_strerror(failure)}, temporary, code};
     }
     const std::unique_ptr<addrinfo, decltype(&::freeaddrinfo)> owner{found, &::freeaddrinfo};
     Addresses addresses;
