@@ -19,7 +19,6 @@
 namespace kunci::test::scripted {
 
 namespace scripts = kunci::detail::scripts;
-namespace protocol = kunci::detail::protocol;
 using Words = std::vector<std::string>;
 
 /// The name of the command, or of its script for an ordinary lock.

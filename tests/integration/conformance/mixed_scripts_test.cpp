@@ -29,8 +29,6 @@
 
 namespace kunci::test::script_bench::mixed {
 
-namespace scripts = kunci::detail::scripts;
-
 [[nodiscard]] std::int64_t limit_of(std::string_view kind) {
     return kind.empty() ? 1 : kind == "*" ? kunci::detail::no_limit : std::stoll(std::string{kind.substr(1)});
 }

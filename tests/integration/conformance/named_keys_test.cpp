@@ -17,8 +17,6 @@
 
 namespace kunci::test::script_bench::named_keys {
 
-namespace scripts = kunci::detail::scripts;
-
 constexpr std::string_view rule_of_dragonfly = R"lua(
 local _VERSION = 'Lua 5.4'
 local real = redis

@@ -20,7 +20,6 @@
 
 namespace kunci::test::script_bench::other {
 
-namespace scripts = kunci::detail::scripts;
 using namespace std::chrono_literals;
 
 // ---- holders ----

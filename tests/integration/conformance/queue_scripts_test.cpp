@@ -20,8 +20,6 @@
 
 namespace kunci::test::script_bench::queue {
 
-namespace scripts = kunci::detail::scripts;
-
 /// A token begins with the letter of its client.
 const Words tokens{"a1", "a2", "b1", "b2", "c1"};
 

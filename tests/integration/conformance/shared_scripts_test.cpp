@@ -23,7 +23,6 @@
 
 namespace kunci::test::script_bench::branches {
 
-namespace scripts = kunci::detail::scripts;
 using namespace std::chrono_literals;
 using Numbers = std::vector<std::int64_t>;
 

@@ -25,7 +25,6 @@
 namespace kunci::fuzz {
 namespace {
 
-namespace protocol = kunci::detail::protocol;
 using namespace std::chrono_literals;
 using protocol::Lease;
 using protocol::LeaseTerms;

@@ -16,6 +16,7 @@
 
 namespace {
 
+namespace scripts = kunci::detail::scripts;
 using namespace std::chrono_literals;
 using kunci::Errc;
 using kunci::Event;
@@ -35,13 +36,13 @@ std::error_code code_of(Action action) {
 
 TEST(DistributedLock, sends_one_set_and_one_evalsha_and_nothing_else) {
     ModelBench bench;
-    bench.server.command({"SCRIPT", "LOAD", kunci::detail::scripts::release.text});
+    bench.server.command({"SCRIPT", "LOAD", scripts::release.text});
     const auto token = bench.locks.acquire("daily-notif", {.ttl = 60s});
     ASSERT_TRUE(bench.locks.release(token));
     const std::string secret{token.token()};
     const std::vector<std::vector<std::string>> expected{
         {"SET", "lock:daily-notif", secret, "NX", "EX", "60"},
-        {"EVALSHA", std::string{kunci::detail::scripts::release.sha1}, "1", "lock:daily-notif", secret}};
+        {"EVALSHA", std::string{scripts::release.sha1}, "1", "lock:daily-notif", secret}};
     EXPECT_EQ(bench.server.commands(), expected);
 }
 
@@ -82,9 +83,9 @@ TEST(DistributedLock, lets_readers_on_a_manual_clock_overlap_for_ever) {
     // A reader that had to wait would block this thread, so a bare claim goes before each.
     for (int i = 0; i < 200; ++i, bench.clock.advance(400ms)) {
         const std::string token = std::string(32, 'a') + '*';
-        const Reply reply = bench.server.command({"EVAL", kunci::detail::scripts::shared_claim.text, "4",
-                                                  "lock:k", "waiters:{lock:k}", "waiters-order:{lock:k}",
-                                                  "waiters-alive:{lock:k}", token, "1", "waits"});
+        const Reply reply =
+            bench.server.command({"EVAL", scripts::shared_claim.text, "4", "lock:k", "waiters:{lock:k}",
+                                  "waiters-order:{lock:k}", "waiters-alive:{lock:k}", token, "1", "waits"});
         ASSERT_EQ(reply.elements().at(0).integer(), 1) << i;
         ASSERT_TRUE(bench.locks.release(std::exchange(last, bench.locks.acquire("k", reading))));
     }
@@ -322,7 +323,7 @@ TEST(DistributedLock, knows_that_a_release_with_a_lost_reply_has_released) {
     kunci::testing::FaultPlan faults;  // without a clock: the loss shows at once
     kunci::DistributedLock locks{kunci::testing::FaultyConnection{bench.server.connect(), faults},
                                  bench.clock};
-    bench.server.command({"SCRIPT", "LOAD", kunci::detail::scripts::release.text});
+    bench.server.command({"SCRIPT", "LOAD", scripts::release.text});
     auto token = locks.acquire("k", {.ttl = 30s});
     faults.drop_reply({.command = "EVALSHA"});
     EXPECT_TRUE(locks.release(token));
@@ -364,7 +365,7 @@ TEST(DistributedLock, does_not_say_that_nothing_was_executed_after_an_attempt_th
     kunci::DistributedLock locks{kunci::testing::FaultyConnection{bench.server.connect(), faults},
                                  bench.clock};
     auto token = locks.acquire("k", {.ttl = 30s});
-    bench.server.command({"SCRIPT", "LOAD", kunci::detail::scripts::release.text});
+    bench.server.command({"SCRIPT", "LOAD", scripts::release.text});
     faults.drop_reply({.command = "EVALSHA", .then_cut_link = true});
     EXPECT_EQ(code_of([&] { static_cast<void>(locks.release(token)); }), Errc::maybe_executed);
 }

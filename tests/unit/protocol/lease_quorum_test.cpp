@@ -16,6 +16,7 @@
 
 namespace {
 
+namespace protocol = kunci::detail::protocol;
 using namespace std::chrono_literals;
 using kunci::Duration;
 using kunci::TimePoint;
@@ -269,14 +270,14 @@ TEST(LeaseOnFiveNodes, is_released_when_three_have_said_so_and_leaves_the_rest_t
     for (const std::size_t i : {0U, 1U, 2U}) s.answer(releases[i], LeaseScript::integer(1));
     s.wait_for_stragglers();
     EXPECT_EQ(s.lease.release_state(), Lease::Release::released);
-    EXPECT_TRUE(s.lease.owes_a_release(kunci::detail::protocol::HolderIs::there));
+    EXPECT_TRUE(s.lease.owes_a_release(protocol::HolderIs::there));
     s.lease.forget_requests();
     s.lease.release(s.now, s.now + 10s, true);
     const auto rest = s.requests();
     ASSERT_EQ(rest.size(), 2U) << "only those that have not said so";
     for (const Request& each : rest) s.answer(each, LeaseScript::integer(1));
     EXPECT_EQ(s.lease.phase(), Phase::over);
-    EXPECT_FALSE(s.lease.owes_a_release(kunci::detail::protocol::HolderIs::there));
+    EXPECT_FALSE(s.lease.owes_a_release(protocol::HolderIs::there));
 }
 
 TEST(LeaseOnFiveNodes, does_not_wait_to_release_where_it_never_was) {
@@ -405,7 +406,7 @@ TEST(LeaseOnFiveNodes, remembers_where_it_was_asked_for_twice) {
                               {.valid_until = later.now + 9s, .key_on_nodes = s.lease.key_on_nodes()});
     for (const Request& each : later.requests()) later.answer(each, LeaseScript::integer(1));
     EXPECT_EQ(later.lease.release_state(), Lease::Release::released);
-    EXPECT_TRUE(later.lease.owes_a_release(kunci::detail::protocol::HolderIs::there));
+    EXPECT_TRUE(later.lease.owes_a_release(protocol::HolderIs::there));
 }
 
 TEST(LeaseOnFiveNodes, leaves_nothing_behind_if_only_refreshes_had_no_answer) {
@@ -418,7 +419,7 @@ TEST(LeaseOnFiveNodes, leaves_nothing_behind_if_only_refreshes_had_no_answer) {
     later.lease.release_known(later.now, later.now + 1s,
                               {.valid_until = later.now + 9s, .key_on_nodes = s.lease.key_on_nodes()});
     for (const Request& each : later.requests()) later.answer(each, LeaseScript::integer(1));
-    EXPECT_FALSE(later.lease.owes_a_release(kunci::detail::protocol::HolderIs::there))
+    EXPECT_FALSE(later.lease.owes_a_release(protocol::HolderIs::there))
         << "there is nothing any more that they could prolong";
 }
 
@@ -644,7 +645,7 @@ TEST_F(BackloggedNode, neither_counts_as_free_nor_is_owed_a_release_if_the_other
     s_.answer(releases.at(2), LeaseScript::integer(1));
     s_.wait_for_stragglers();
     EXPECT_EQ(s_.lease.release_state(), Lease::Release::released);
-    EXPECT_FALSE(s_.lease.owes_a_release(kunci::detail::protocol::HolderIs::gone));
+    EXPECT_FALSE(s_.lease.owes_a_release(protocol::HolderIs::gone));
 }
 
 TEST_F(BackloggedNode, is_not_asked_to_decide_a_split_vote) {
@@ -704,7 +705,7 @@ TEST(LeaseOnThreeNodes, still_refreshes_its_key_on_a_backlogged_node) {
 }
 
 TEST(TtlQuery, is_known_when_a_quorum_has_told) {
-    kunci::detail::protocol::TtlQuery question{"lock:k", 3, TimePoint{1s}};
+    protocol::TtlQuery question{"lock:k", 3, TimePoint{1s}};
     std::vector<Request> requests;
     while (auto next = question.next_request(TimePoint{})) requests.push_back(*std::move(next));
     ASSERT_EQ(requests.size(), 3U);

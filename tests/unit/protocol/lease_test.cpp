@@ -12,6 +12,7 @@
 
 namespace {
 
+namespace scripts = kunci::detail::scripts;
 using namespace std::chrono_literals;
 using kunci::Duration;
 using kunci::Errc;
@@ -80,7 +81,7 @@ TEST(Lease, asks_again_by_the_script_that_knows_its_own_token) {
     s.lease.begin({.deadline = s.now + 1s});
     const auto request = s.request();
     EXPECT_EQ(line_of(request.command),
-              "EVALSHA " + std::string{kunci::detail::scripts::claim.sha1} + " 1 lock:k token 10000");
+              "EVALSHA " + std::string{scripts::claim.sha1} + " 1 lock:k token 10000");
     s.answer(request, LeaseScript::claim_refused(1234));
     EXPECT_EQ(s.lease.try_state(), Try::refused);
     EXPECT_EQ(s.lease.verdict().holder_ttl, 1234ms);
@@ -165,7 +166,7 @@ TEST(Lease, sends_the_text_of_a_script_that_the_server_has_forgotten) {
     EXPECT_EQ(s.answer(by_digest, LeaseScript::no_script()), nullptr);
     const auto by_text = s.request();
     EXPECT_EQ(by_text.command.name(), "EVAL");
-    EXPECT_EQ(by_text.command[1], kunci::detail::scripts::release.text);
+    EXPECT_EQ(by_text.command[1], scripts::release.text);
     s.answer(by_text, LeaseScript::integer(1));
     EXPECT_EQ(s.lease.release_state(), Release::released);
 }
@@ -217,7 +218,7 @@ TEST(Lease, is_refreshed_after_a_third_of_the_ttl) {
     s.now = due;
     const auto request = s.request();
     EXPECT_EQ(line_of(request.command),
-              "EVALSHA " + std::string{kunci::detail::scripts::refresh.sha1} + " 1 lock:k token 10000");
+              "EVALSHA " + std::string{scripts::refresh.sha1} + " 1 lock:k token 10000");
     s.now += 20ms;
     EXPECT_EQ(s.answer(request, LeaseScript::integer(6667))->answer,
               kunci::detail::protocol::Verdict::Answer::yes);
@@ -403,8 +404,7 @@ TEST(Lease, ends_before_the_first_byte_of_its_release) {
     EXPECT_EQ(s.lease.valid_until(), TimePoint::min());
     EXPECT_NE(s.lease.phase(), Phase::held);
     const auto request = s.request();
-    EXPECT_EQ(line_of(request.command),
-              "EVALSHA " + std::string{kunci::detail::scripts::release.sha1} + " 1 lock:k token");
+    EXPECT_EQ(line_of(request.command), "EVALSHA " + std::string{scripts::release.sha1} + " 1 lock:k token");
     s.answer(request, LeaseScript::integer(1));
     EXPECT_EQ(s.lease.phase(), Phase::over);
     EXPECT_EQ(s.lease.release_state(), Release::released);
@@ -419,7 +419,7 @@ TEST(Lease, stays_taken_for_the_rest_of_its_least_hold) {
     s.lease.release(s.now, s.now + 1s, false);
     const auto request = s.request();
     EXPECT_EQ(line_of(request.command),
-              "EVALSHA " + std::string{kunci::detail::scripts::release.sha1} + " 1 lock:k token 59999");
+              "EVALSHA " + std::string{scripts::release.sha1} + " 1 lock:k token 59999");
     s.answer(request, LeaseScript::integer(1));
     EXPECT_EQ(s.lease.release_state(), Release::released);
 }
@@ -431,7 +431,7 @@ TEST(Lease, is_deleted_when_its_least_hold_is_over) {
     s.now += 2s;
     s.lease.release(s.now, s.now + 1s, false);
     EXPECT_EQ(line_of(s.request().command),
-              "EVALSHA " + std::string{kunci::detail::scripts::release.sha1} + " 1 lock:k token");
+              "EVALSHA " + std::string{scripts::release.sha1} + " 1 lock:k token");
 }
 
 TEST(Lease, that_was_never_granted_is_deleted_whatever_its_least_hold) {

@@ -20,7 +20,6 @@ namespace kunci::test {
 namespace {
 
 namespace scripts = kunci::detail::scripts;
-namespace protocol = kunci::detail::protocol;
 using namespace std::chrono_literals;
 using protocol::LeaseTry;
 using protocol::Verb;

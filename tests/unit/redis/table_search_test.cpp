@@ -16,7 +16,6 @@
 namespace kunci::test {
 namespace {
 
-namespace cluster = kunci::detail::cluster;
 using namespace std::chrono_literals;
 using kunci::detail::Trouble;
 

@@ -16,7 +16,6 @@
 namespace kunci::test {
 namespace {
 
-namespace cluster = kunci::detail::cluster;
 using namespace std::chrono_literals;
 
 enum class Flaw { dead, hung, stale, foreign, half_set_up, misannouncing, lying };

@@ -14,6 +14,7 @@
 
 namespace {
 
+namespace scripts = kunci::detail::scripts;
 using kunci::detail::scripts::Form;
 using kunci::detail::scripts::Script;
 using kunci::detail::scripts::sha1_hex;
@@ -42,11 +43,10 @@ TEST(Sha1, pads_right_at_every_length_around_a_block) {
 
 TEST(Scripts, give_their_constants_to_cpp) {
     constexpr std::string_view lua = "-- LAST is below\nlocal FIRST = 57 -- ms\nlocal LAST = '-4294967296'\n";
-    static_assert(kunci::detail::scripts::constant(lua, "FIRST") == 57);
-    static_assert(kunci::detail::scripts::constant("\nlocal GAP_MS = 1\nlocal GAP = 2\n", "GAP") == 2);
-    EXPECT_EQ(kunci::detail::scripts::constant(lua, "LAST"), -4294967296);
-    EXPECT_EQ(kunci::detail::scripts::constant(kunci::detail::scripts::counter_functions, "LARGEST_NUMBER"),
-              kunci::FencingToken::largest);
+    static_assert(scripts::constant(lua, "FIRST") == 57);
+    static_assert(scripts::constant("\nlocal GAP_MS = 1\nlocal GAP = 2\n", "GAP") == 2);
+    EXPECT_EQ(scripts::constant(lua, "LAST"), -4294967296);
+    EXPECT_EQ(scripts::constant(scripts::counter_functions, "LARGEST_NUMBER"), kunci::FencingToken::largest);
 }
 
 class EveryScript : public testing::TestWithParam<Script> {};
@@ -72,26 +72,23 @@ TEST_P(EveryScript, names_its_arguments_before_its_first_function) {
 
 TEST_P(EveryScript, is_called_by_digest_first_and_by_text_after_that) {
     const auto& script = GetParam();
-    const auto by_digest = kunci::detail::scripts::call(script, Form::digest);
+    const auto by_digest = scripts::call(script, Form::digest);
     EXPECT_EQ(by_digest.name(), "EVALSHA");
     EXPECT_EQ(by_digest[1], sha1(script.text));
     EXPECT_EQ(by_digest[2], std::string_view(&script.keys, 1));
-    const auto by_text = kunci::detail::scripts::call(script, Form::text);
+    const auto by_text = scripts::call(script, Form::text);
     EXPECT_EQ(by_text.name(), "EVAL");
     EXPECT_EQ(by_text[1], script.text);
     EXPECT_EQ(by_text[2], std::string_view(&script.keys, 1));
 }
 
-INSTANTIATE_TEST_SUITE_P(
-    Scripts, EveryScript,
-    testing::Values(kunci::detail::scripts::claim, kunci::detail::scripts::refresh,
-                    kunci::detail::scripts::release, kunci::detail::scripts::fenced_claim,
-                    kunci::detail::scripts::next_number, kunci::detail::scripts::fenced_get,
-                    kunci::detail::scripts::fenced_set, kunci::detail::scripts::queue_up,
-                    kunci::detail::scripts::hand_over, kunci::detail::scripts::shared_claim,
-                    kunci::detail::scripts::shared_refresh, kunci::detail::scripts::shared_release,
-                    kunci::detail::scripts::shared_queue_up, kunci::detail::scripts::holders,
-                    kunci::detail::scripts::tenure_of_rest, kunci::detail::scripts::tenure_of_group,
-                    kunci::detail::scripts::break_string, kunci::detail::scripts::break_group));
+INSTANTIATE_TEST_SUITE_P(Scripts, EveryScript,
+                         testing::Values(scripts::claim, scripts::refresh, scripts::release,
+                                         scripts::fenced_claim, scripts::next_number, scripts::fenced_get,
+                                         scripts::fenced_set, scripts::queue_up, scripts::hand_over,
+                                         scripts::shared_claim, scripts::shared_refresh,
+                                         scripts::shared_release, scripts::shared_queue_up, scripts::holders,
+                                         scripts::tenure_of_rest, scripts::tenure_of_group,
+                                         scripts::break_string, scripts::break_group));
 
 }  // namespace

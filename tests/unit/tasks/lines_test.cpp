@@ -28,6 +28,7 @@
 
 namespace {
 
+namespace scripts = kunci::detail::scripts;
 using namespace std::chrono_literals;
 using kunci::Duration;
 using kunci::Errc;
@@ -90,8 +91,7 @@ class Waiting {
 class Lines : public ::testing::Test {
   protected:
     Lines() {
-        for (const auto& script : {kunci::detail::scripts::claim, kunci::detail::scripts::refresh,
-                                   kunci::detail::scripts::release}) {
+        for (const auto& script : {scripts::claim, scripts::refresh, scripts::release}) {
             bench_.server.command({"SCRIPT", "LOAD", script.text});
         }
     }
@@ -136,8 +136,7 @@ class Lines : public ::testing::Test {
         std::map<std::string, int> of_token;
         for (const auto& command : bench_.server.commands()) {
             if (command[0] == "SET") ++of_token[command[2]];
-            if (command[0] == "EVALSHA" && command[1] == kunci::detail::scripts::claim.sha1)
-                ++of_token[command[4]];
+            if (command[0] == "EVALSHA" && command[1] == scripts::claim.sha1) ++of_token[command[4]];
         }
         bench_.server.clear_commands();
         std::vector<int> counts;
@@ -416,7 +415,7 @@ class HangingConnection {
         : inner_{std::move(inner)}, clock_{&clock}, switch_{&s} {}
 
     kunci::Outcome execute(const kunci::Command& command, kunci::Deadline deadline) {
-        const bool claims = command.name() == "EVALSHA" && command[1] == kunci::detail::scripts::claim.sha1;
+        const bool claims = command.name() == "EVALSHA" && command[1] == scripts::claim.sha1;
         if (!claims || !switch_->hangs_next.exchange(false)) return inner_.execute(command, deadline);
         switch_->hangs = true;
         while (clock_->now() < deadline) std::this_thread::yield();

@@ -14,6 +14,8 @@
 
 namespace kunci::testing::detail {
 
+namespace protocol = kunci::detail::protocol;
+
 /// Tells the rules how long a client may take to recover from a failover, or from the wipe of a server.
 class Recovery {
   public:
@@ -116,7 +118,7 @@ class Recovery {
     bool may_have_orphans = true;
 
   private:
-    static constexpr Duration first_claim_pause = kunci::detail::protocol::RefreshPlan::first_claim_pause;
+    static constexpr Duration first_claim_pause = protocol::RefreshPlan::first_claim_pause;
 
     /// The old master's last reply, the script's digest, its text, and a Redlock's check of the server.
     static constexpr int round_trips = 4;
@@ -131,8 +133,7 @@ class Recovery {
     /// When a command has ended that a fault has hit at `fault_at`. Zero stands for no fault.
     [[nodiscard]] Duration timed_out_by(Duration fault_at) const {
         if (fault_at == Duration::zero()) return fault_at;
-        return fault_at + in_true_time(kunci::detail::protocol::background_timeout(
-                              world_.client.operation_timeout.value()));
+        return fault_at + in_true_time(protocol::background_timeout(world_.client.operation_timeout.value()));
     }
 
     [[nodiscard]] Duration slowest_retry(Duration ttl) const { return in_true_time(ttl / 6); }
@@ -142,7 +143,7 @@ class Recovery {
     [[nodiscard]] Duration longest_silence(const Network::Link& link, Duration ttl) const {
         if (!link.has_heartbeat) return in_true_time(ttl / 3);
         return in_true_time(std::max<Duration>(ttl / 30, std::chrono::seconds{1}) +
-                            kunci::detail::protocol::HeartbeatPlan::shortest_review_pause);
+                            protocol::HeartbeatPlan::shortest_review_pause);
     }
 
     [[nodiscard]] const Network::Link& link_of(std::size_t client, std::size_t server) const {

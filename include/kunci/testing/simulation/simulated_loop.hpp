@@ -28,6 +28,8 @@
 
 namespace kunci::testing::detail {
 
+namespace protocol = kunci::detail::protocol;
+
 /// The engine of the asynchronous clients, on a simulated event loop. One simulated thread is the loop. The
 /// others start operations and block until these end, so that workloads and rules serve both kinds of client.
 class SimulatedLoop final : public kunci::detail::Engine, public std::enable_shared_from_this<SimulatedLoop> {
@@ -100,9 +102,8 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
     }
 
     void report_deadlock(const LockKey& key, std::error_code* error) override {
-        const kunci::detail::protocol::Failure failure =
-            kunci::detail::protocol::failure_of_deadlock(key.view());
-        static_cast<void>(kunci::detail::protocol::report(&failure, error));
+        const protocol::Failure failure = protocol::failure_of_deadlock(key.view());
+        static_cast<void>(protocol::report(&failure, error));
     }
 
     void validate(std::string_view key, const LockOptions& options) const override {

@@ -11,7 +11,6 @@
 namespace kunci::test {
 namespace {
 
-namespace protocol = kunci::detail::protocol;
 using namespace std::chrono_literals;
 using protocol::LeaseTry;
 using protocol::Verb;

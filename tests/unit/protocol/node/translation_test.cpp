@@ -17,7 +17,6 @@ namespace kunci::test {
 namespace {
 
 namespace scripts = kunci::detail::scripts;
-namespace protocol = kunci::detail::protocol;
 using namespace std::chrono_literals;
 using Answer = protocol::Verdict::Answer;
 using protocol::Verb;

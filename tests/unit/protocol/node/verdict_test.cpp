@@ -11,6 +11,7 @@
 
 namespace {
 
+namespace protocol = kunci::detail::protocol;
 using namespace std::chrono_literals;
 using kunci::Errc;
 using kunci::Fault;
@@ -20,7 +21,7 @@ using kunci::detail::protocol::Verdict;
 using Answer = Verdict::Answer;
 
 Verdict interpret(Verb verb, const kunci::Outcome& outcome) {
-    return kunci::detail::protocol::interpret(verb, outcome, "the-secret");
+    return protocol::interpret(verb, outcome, "the-secret");
 }
 
 Reply pair(std::int64_t first, std::int64_t second) {
@@ -28,18 +29,18 @@ Reply pair(std::int64_t first, std::int64_t second) {
 }
 
 TEST(Validity, is_the_ttl_less_drift_less_two_milliseconds) {
-    EXPECT_EQ(kunci::detail::protocol::validity(10s, 0.01), 10s - 100ms - 2ms);
-    EXPECT_EQ(kunci::detail::protocol::validity(1s, 0.0), 998ms);
-    EXPECT_EQ(kunci::detail::protocol::validity(1ns, 0.01), 1ns - 1ns - 2ms);  // drift rounds up
-    EXPECT_LE(kunci::detail::protocol::validity(2ms, 0.01), 0ms);
-    EXPECT_GT(kunci::detail::protocol::validity(3ms, 0.01), 0ms);
+    EXPECT_EQ(protocol::validity(10s, 0.01), 10s - 100ms - 2ms);
+    EXPECT_EQ(protocol::validity(1s, 0.0), 998ms);
+    EXPECT_EQ(protocol::validity(1ns, 0.01), 1ns - 1ns - 2ms);  // drift rounds up
+    EXPECT_LE(protocol::validity(2ms, 0.01), 0ms);
+    EXPECT_GT(protocol::validity(3ms, 0.01), 0ms);
 }
 
 TEST(Quorum, is_more_than_half_of_all_that_are_configured) {
-    EXPECT_EQ(kunci::detail::protocol::quorum_of(1), 1U);
-    EXPECT_EQ(kunci::detail::protocol::quorum_of(3), 2U);
-    EXPECT_EQ(kunci::detail::protocol::quorum_of(4), 3U);
-    EXPECT_EQ(kunci::detail::protocol::quorum_of(5), 3U);
+    EXPECT_EQ(protocol::quorum_of(1), 1U);
+    EXPECT_EQ(protocol::quorum_of(3), 2U);
+    EXPECT_EQ(protocol::quorum_of(4), 3U);
+    EXPECT_EQ(protocol::quorum_of(5), 3U);
 }
 
 TEST(Verdict, reads_the_plain_set) {
@@ -50,8 +51,7 @@ TEST(Verdict, reads_the_plain_set) {
 
 TEST(Verdict, reads_the_claim_with_the_holders_remaining_time) {
     EXPECT_EQ(interpret(Verb::claim, pair(1, -2)).answer, Answer::yes);
-    EXPECT_EQ(kunci::detail::protocol::interpret(Verb::claim, pair(1, -2), "t", true).answer,
-              Answer::unknown);
+    EXPECT_EQ(protocol::interpret(Verb::claim, pair(1, -2), "t", true).answer, Answer::unknown);
     const auto refused = interpret(Verb::claim, pair(0, 1234));
     EXPECT_EQ(refused.answer, Answer::no);
     EXPECT_EQ(refused.holder_ttl, 1234ms);
@@ -260,8 +260,7 @@ TEST(Verdict, never_quotes_the_secret) {
 
 TEST(Verdict, hides_the_token_if_an_error_begins_with_it) {
     EXPECT_EQ(interpret(Verb::set, Reply::error("the-secret is unknown")).code_word, "<token>");
-    EXPECT_TRUE(kunci::detail::protocol::interpret(Verb::claim, Reply::error("TRYAGAIN later"), "A")
-                    .is_slot_moving());
+    EXPECT_TRUE(protocol::interpret(Verb::claim, Reply::error("TRYAGAIN later"), "A").is_slot_moving());
 }
 
 }  // namespace
