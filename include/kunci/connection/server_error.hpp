@@ -1,8 +1,8 @@
 #pragma once
 
-#include <kunci/detail/algo.hpp>
 #include <kunci/errc.hpp>
 
+#include <algorithm>
 #include <array>
 #include <optional>
 #include <string_view>
@@ -63,7 +63,7 @@ inline constexpr std::array not_executed_errors{
 /// Returns the `Errc` for a code word, if Redis returns that error before it touches a key. Returns
 /// `std::nullopt` for any other word.
 [[nodiscard]] inline std::optional<Errc> not_executed_error(std::string_view word) {
-    const auto* rule = detail::algo::find(detail::not_executed_errors, word, &detail::ServerErrorRule::word);
+    const auto* rule = std::ranges::find(detail::not_executed_errors, word, &detail::ServerErrorRule::word);
     if (rule == detail::not_executed_errors.end()) return std::nullopt;
     return rule->code;
 }

@@ -128,7 +128,8 @@ class LockRounds {
     }
 
     [[nodiscard]] bool holds_any() const noexcept {
-        return algo::any_of(state_.taken, [](const std::weak_ptr<Tenure>& each) { return !each.expired(); });
+        return std::ranges::any_of(state_.taken,
+                                   [](const std::weak_ptr<Tenure>& each) { return !each.expired(); });
     }
 
     /// Returns the state that the thread's previous call left. Returns null once the thread-local storage is

@@ -146,7 +146,7 @@ class RedisUrlParser {
         if (rest_.starts_with('/')) rest_.remove_prefix(1);
         url_.master_name = percent_decoded(take_until("/?#"), "master name");
         if (url_.master_name.empty()) refuse_with_form("has no master name");
-        if (algo::any_of(url_.master_name, is_blank))
+        if (std::ranges::any_of(url_.master_name, is_blank))
             refuse_url("has a space or a control character in its master name");
         parse_end();
     }
@@ -204,7 +204,7 @@ class RedisUrlParser {
     [[gnu::cold]] void parse_query() {
         if (rest_.find('#') != std::string_view::npos)
             refuse_url("has a fragment ('#'), which means nothing here; in a password or a path, write %23");
-        if (algo::any_of(rest_, is_blank)) refuse_url("has a space or a line end in its query");
+        if (std::ranges::any_of(rest_, is_blank)) refuse_url("has a space or a line end in its query");
         for (UrlParameter each = take_parameter(); !each.name.empty(); each = take_parameter()) {
             if (each.name == "db" || each.name == "database") {
                 parse_database(each.value, "in '?" + std::string{each.name} + "='");
@@ -244,7 +244,8 @@ class RedisUrlParser {
     }
 
     [[gnu::cold]] void parse_host_and_port(std::string_view authority) {
-        if (algo::any_of(authority, is_blank)) refuse_url("has a space or a line end in its host or port");
+        if (std::ranges::any_of(authority, is_blank))
+            refuse_url("has a space or a line end in its host or port");
         const bool bracketed = authority.starts_with('[');
         const std::size_t closing = authority.find(']');
         if (bracketed != (closing != std::string_view::npos)) {
@@ -269,7 +270,8 @@ class RedisUrlParser {
         if (url_.host.empty()) refuse_with_form("has no host");
         in6_addr ignored{};
         const std::string without_zone = url_.host.substr(0, url_.host.find('%'));
-        if (::inet_pton(AF_INET6, without_zone.c_str(), &ignored) != 1 || algo::any_of(url_.host, is_blank)) {
+        if (::inet_pton(AF_INET6, without_zone.c_str(), &ignored) != 1 ||
+            std::ranges::any_of(url_.host, is_blank)) {
             refuse_url("has a host in brackets that is no IPv6 address");
         }
     }

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/saved_text.hpp>
 #include <kunci/detail/whole_number.hpp>
@@ -8,6 +7,7 @@
 #include <kunci/url/url_parameters.hpp>
 #include <kunci/url/url_text.hpp>
 
+#include <algorithm>
 #include <array>
 #include <cctype>
 #include <cstddef>
@@ -83,7 +83,7 @@ struct UrlPieces {
 [[nodiscard, gnu::cold]] inline bool is_clear_url(std::string_view text) {
     const UrlPieces url{text};
     const bool may_have_fragment = url.scheme.ends_with("-sentinel") && url.query.empty();
-    return text.rfind("://") == url.scheme.size() && !algo::any_of(text, is_blank) &&
+    return text.rfind("://") == url.scheme.size() && !std::ranges::any_of(text, is_blank) &&
            !has_any_of(url.login, "/?#") && !has_any_of(url.query, "?;,") &&
            (may_have_fragment || !has_text(text, "#"));
 }
@@ -219,7 +219,7 @@ struct UrlPieces {
         const std::string_view name = trimmed(take_field(option, "="));
         const std::string_view value = trimmed(option);
         // A blank or a ';' would hide a second server, or an option.
-        if (!has_value || algo::any_of(value, is_blank) ||
+        if (!has_value || std::ranges::any_of(value, is_blank) ||
             value.find('=', value.find(';')) != std::string_view::npos)
             refuse_url(
                 "has a comma, a space or a ';' in a value; put the hosts first, commas between options, and "

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/saved_text.hpp>
 #include <kunci/url/redis_url.hpp>
 #include <kunci/url/url_forms.hpp>
@@ -20,7 +19,7 @@ namespace detail {
 /// Returns the size of the first word of `text`. A comma ends it only before a blank or another URL, because
 /// passwords and lists of hosts have commas too.
 [[nodiscard, gnu::cold]] inline std::size_t size_of_first_url(std::string_view text) {
-    const auto size = static_cast<std::size_t>(algo::find_if(text, is_blank) - text.begin());
+    const auto size = static_cast<std::size_t>(std::ranges::find_if(text, is_blank) - text.begin());
     const std::string_view word = text.substr(0, size);
     const std::size_t first = word.find("://");
     const std::size_t second = first == std::string_view::npos ? first : word.find("://", first + 1);
@@ -47,7 +46,7 @@ inline void reject_pieces(const std::vector<std::string>& words) {
             refuse_url("has a space or a line end before its '@'; remove it, or write a space as %20");
     }
     const auto has_scheme = [](const std::string& word) { return word.find("://") != std::string::npos; };
-    if (words.size() > 1 && !algo::all_of(words, has_scheme))
+    if (words.size() > 1 && !std::ranges::all_of(words, has_scheme))
         refuse_url(
             "has a space before or behind a word without a scheme; remove it, or begin each URL of a list "
             "with its scheme");
@@ -71,7 +70,7 @@ inline void reject_pieces(const std::vector<std::string>& words) {
         const bool has_port = has_text(line.substr(0, line.find(',')), ":");
         return is_dotnet_string(line) && (has_port || lines.size() == 1);
     };
-    if (algo::all_of(lines, is_dotnet)) return lines;
+    if (std::ranges::all_of(lines, is_dotnet)) return lines;
     try {
         reject_pieces(words);
     } catch (const std::invalid_argument& refusal) {

@@ -2,7 +2,6 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/node_set.hpp>
 #include <kunci/detail/small_bytes.hpp>
@@ -349,14 +348,14 @@ class Lease {
 
     /// Whether any request is in flight.
     [[nodiscard]] bool has_requests() const {
-        return algo::any_of(nodes_, [](const LeaseNode& node) { return node.exchange.in_flight(); });
+        return std::ranges::any_of(nodes_, [](const LeaseNode& node) { return node.exchange.in_flight(); });
     }
 
     // ---- what the tenure may have left on its nodes ----------------------------------------------------
 
     /// Whether a key with our token may exist on some node, now or later.
     [[nodiscard]] bool may_hold_a_key() const {
-        return algo::any_of(nodes_, [](const LeaseNode& node) { return node.key.may_exist(); });
+        return std::ranges::any_of(nodes_, [](const LeaseNode& node) { return node.key.may_exist(); });
     }
     /// For a release in the background: a persistent one, or `release_at_last`.
     [[nodiscard]] NodeSet unreleased_nodes() const {
@@ -372,7 +371,7 @@ class Lease {
     [[nodiscard]] bool owes_a_release(HolderIs holder) const {
         if (holder != HolderIs::there && release_state_ == Release::unknown) return true;
         const bool holder_will_release = holder == HolderIs::there && !release_is_certain();
-        return algo::any_of(nodes_, [&](const LeaseNode& node) {
+        return std::ranges::any_of(nodes_, [&](const LeaseNode& node) {
             return !is_left_to(holder, node) &&
                    node.key_without_answer().is_owed_a_release(holder_will_release);
         });
@@ -380,7 +379,7 @@ class Lease {
 
     /// Whether the background must leave some keys alone. See `is_left_to`.
     [[nodiscard]] bool leaves_keys_to(HolderIs holder) const {
-        return algo::any_of(nodes_, [&](const LeaseNode& node) { return is_left_to(holder, node); });
+        return std::ranges::any_of(nodes_, [&](const LeaseNode& node) { return is_left_to(holder, node); });
     }
 
     /// The nodes with work left, if that is only a precaution on each: the release was answered, or the key is not
@@ -389,7 +388,7 @@ class Lease {
         const auto is_needed = [](const LeaseNode& node) {
             return node.is_unreleased() && node.key.is_likely();
         };
-        return algo::any_of(nodes_, is_needed) ? NodeSet{} : nodes_that(&LeaseNode::has_remains);
+        return std::ranges::any_of(nodes_, is_needed) ? NodeSet{} : nodes_that(&LeaseNode::has_remains);
     }
 
     /// Whether everything left is on `nodes`, and cannot lock other clients out.
@@ -403,7 +402,7 @@ class Lease {
     /// Whether every node has answered the release, so that only follow-ups remain. A follow-up is a release that is
     /// repeated in case an acquire is executed late.
     [[nodiscard]] bool only_follow_ups() const {
-        return algo::all_of(
+        return std::ranges::all_of(
             nodes_, [](const LeaseNode& node) { return node.answered() || node.pace.is_following_up(); });
     }
 

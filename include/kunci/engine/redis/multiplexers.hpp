@@ -2,7 +2,6 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/engine/redis/client/node_client.hpp>
 #include <kunci/engine/redis/cluster/cluster.hpp>
 #include <kunci/engine/redis/multiplexer.hpp>
@@ -39,7 +38,7 @@ class Multiplexers {
     [[nodiscard]] auto end() noexcept { return all_.end(); }
 
     [[nodiscard]] bool has_calls() const noexcept {
-        return algo::any_of(all_, [](const Multiplexer& each) { return each.in_flight() != 0; });
+        return std::ranges::any_of(all_, [](const Multiplexer& each) { return each.in_flight() != 0; });
     }
 
     /// `server` must outlive the call.

@@ -5,7 +5,6 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/at_fork.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
@@ -202,7 +201,7 @@ class Poller {
         for (const Descriptor& each : descriptors) {
             if (each.id == 0 && each.has_input) waker_.clear();
             has_message |= each.id % 2 == 1 && each.has_input;
-            const auto polled = algo::find(polls_, each.fd, &pollfd::fd);
+            const auto polled = std::ranges::find(polls_, each.fd, &pollfd::fd);
             if (polled == polls_.end()) continue;
             const int ready = (each.has_input || is_late ? POLLIN : 0) | (each.has_room ? POLLOUT : 0);
             polled->revents = static_cast<short>(ready & polled->events);
@@ -227,7 +226,7 @@ class Poller {
 
     void list_sessions(Multiplexer& multiplexer, std::uint64_t client, std::vector<Descriptor>& descriptors) {
         multiplexer.list_sessions([&](std::uint64_t number, int fd) {
-            const auto polled = algo::find(polls_, fd, &pollfd::fd);
+            const auto polled = std::ranges::find(polls_, fd, &pollfd::fd);
             const int events = polled != polls_.end() ? polled->events : 0;
             descriptors.push_back({.id = id_of_session(client, number),
                                    .fd = fd,

@@ -2,7 +2,6 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/connection/outcome.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/redis/cluster/cluster.hpp>
@@ -149,7 +148,7 @@ class Subscription {
 
     /// Whether the destructor would have to wait for a thread.
     [[nodiscard]] bool has_thread() const {
-        return algo::any_of(late_, [](const LateSubscription& each) { return each.is_running(); });
+        return std::ranges::any_of(late_, [](const LateSubscription& each) { return each.is_running(); });
     }
 
     void close() noexcept { stop_.request_stop(); }

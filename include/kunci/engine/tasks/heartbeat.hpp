@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/detail/algo.hpp>
 #include <kunci/engine/interface/transport.hpp>
 #include <kunci/engine/protocol/client/timers.hpp>
 #include <kunci/engine/protocol/refresh/heartbeat_plan.hpp>
@@ -9,6 +8,7 @@
 #include <kunci/engine/tasks/watched.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <atomic>
 #include <cstddef>
 #include <mutex>
@@ -77,7 +77,7 @@ class Heartbeat {
 
     /// If not, `take_order` has nothing for any guard.
     [[nodiscard]] bool has_orders() const noexcept {
-        return algo::any_of(orders_, [](const Order& each) {
+        return std::ranges::any_of(orders_, [](const Order& each) {
             return each.chosen != nullptr || each.swept_at != TimePoint::min();
         });
     }

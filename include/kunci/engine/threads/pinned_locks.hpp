@@ -1,10 +1,10 @@
 #pragma once
 
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/intrusive_list.hpp>
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/lock_options.hpp>
 
+#include <algorithm>
 #include <mutex>
 #include <string_view>
 
@@ -28,8 +28,8 @@ class PinnedLocks {
         bool would = false;
         const std::lock_guard lock{mutex_};
         pins_.for_each([&](const Pin& pin) {
-            would = would ||
-                    (pin.is_of_this_thread() && algo::any_of(pin.locks, blocks) && pin.encloses_caller());
+            would = would || (pin.is_of_this_thread() && std::ranges::any_of(pin.locks, blocks) &&
+                              pin.encloses_caller());
         });
         return would;
     }

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/detail/algo.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -102,8 +101,8 @@ class Timers {
     /// Whether `matches(item)` is true for any item. It looks at no more than `most`. Those tend to be the newest.
     template <typename Predicate>
     [[nodiscard]] bool has_any(Predicate matches, std::size_t most = SIZE_MAX) const {
-        return algo::any_of(std::span{heap_}.last(std::min(most, heap_.size())),
-                            [&](const Due& each) { return matches(*each.item); });
+        return std::ranges::any_of(std::span{heap_}.last(std::min(most, heap_.size())),
+                                   [&](const Due& each) { return matches(*each.item); });
     }
 
     /// Begins a poll of the earliest item and returns the item. Returns null if no item is due at `now`.

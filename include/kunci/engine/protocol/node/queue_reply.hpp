@@ -2,12 +2,12 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/scripts/queue_scripts.hpp>
 #include <kunci/engine/scripts/script.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 
@@ -27,7 +27,7 @@ struct QueueReply {
         if (!outcome.has_reply()) return std::nullopt;
         const auto& parts = outcome.reply().elements();
         const auto is_integer = [](const Reply& part) { return part.is(Reply::Kind::integer); };
-        if (parts.size() != 7 || !algo::all_of(parts, is_integer)) return std::nullopt;
+        if (parts.size() != 7 || !std::ranges::all_of(parts, is_integer)) return std::nullopt;
         return QueueReply{parts[0].integer() == 1, parts[1].integer() == 1,           parts[2].integer(),
                           parts[3].integer(),      holder_ttl_of(parts[4].integer()), parts[5].integer(),
                           parts[6].integer()};

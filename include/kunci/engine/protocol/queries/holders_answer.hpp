@@ -77,7 +77,7 @@ class HoldersTally {
     [[nodiscard]] bool depends_on(std::size_t open) const {
         const auto is_open = [&](std::size_t votes) { return votes < quorum_ && votes + open >= quorum_; };
         return is_open(answers_.size() - count(&LockHolders::locked)) ||
-               algo::any_of(copies_, [&](const auto& each) { return is_open(each.second.size()); });
+               std::ranges::any_of(copies_, [&](const auto& each) { return is_open(each.second.size()); });
     }
 
     [[nodiscard]] LockHolders result() const {
@@ -95,8 +95,8 @@ class HoldersTally {
         sum.list = with_a_quorum();
         // Lists that are cut off may name different holders.
         const auto is_cut_off = [](const LockHolders& each) { return each.count > each.list.size(); };
-        sum.count =
-            algo::any_of(answers_, is_cut_off) ? of_quorum(answers_, &LockHolders::count) : sum.list.size();
+        sum.count = std::ranges::any_of(answers_, is_cut_off) ? of_quorum(answers_, &LockHolders::count)
+                                                              : sum.list.size();
         sum.reserved = of_quorum(answers_, &LockHolders::reserved);
         sum.kept = of_quorum(answers_, &LockHolders::kept);
         return sum;
@@ -120,7 +120,7 @@ class HoldersTally {
     [[nodiscard]] Value of_quorum(const std::vector<Item>& items, Value Item::*member) const {
         std::vector<Value> values;
         for (const Item& each : items) values.push_back(each.*member);
-        algo::sort(values, std::greater{});
+        std::ranges::sort(values, std::greater{});
         return values.at(quorum_ - 1);
     }
 
@@ -130,7 +130,8 @@ class HoldersTally {
             if (copies.size() >= quorum_)
                 list.push_back({copies.at(0).label, of_quorum(copies, &LockHolder::time_left)});
         }
-        algo::sort(list, [](const auto& one, const auto& other) { return one.time_left < other.time_left; });
+        std::ranges::sort(list,
+                          [](const auto& one, const auto& other) { return one.time_left < other.time_left; });
         if (list.size() > LockHolders::most_listed) list.resize(LockHolders::most_listed);
         return list;
     }

@@ -45,7 +45,7 @@ class HoldersQuery {
 
     [[nodiscard]] std::optional<Request> next_request(TimePoint now) {
         is_over_ = is_over_ || now >= ends_at_;
-        const auto due = algo::find(nodes_, Step::due, &Node::step);
+        const auto due = std::ranges::find(nodes_, Step::due, &Node::step);
         if (due == nodes_.end() || is_over_) return std::nullopt;
         due->step = Step::sent;
         const auto node = static_cast<NodeIndex>(due - nodes_.begin());
@@ -87,7 +87,7 @@ class HoldersQuery {
             all.back().node = all.size() - 1;
             if (!node.is_open()) ended.push_back(all.back());
         }
-        const auto cause = algo::find(ended, most_frequent_failure(ended), &Verdict::code);
+        const auto cause = std::ranges::find(ended, most_frequent_failure(ended), &Verdict::code);
         Verdict common = cause != ended.end() ? *cause : Verdict{};
         if (all.size() > 1) common.nodes = std::make_shared<const std::vector<Verdict>>(std::move(all));
         return failure_of("read the holders of", key_, common, address_of, common.code);
@@ -135,7 +135,8 @@ class HoldersQuery {
     [[nodiscard]] Verdict count(Node& node, const Outcome& outcome) {
         std::optional<HoldersAnswer> answer = HoldersAnswer::in(outcome.reply());
         if (!answer) return unexpected_reply();
-        if (outcome.origin() != 0 && algo::find(nodes_, outcome.origin(), &Node::server) != nodes_.end()) {
+        if (outcome.origin() != 0 &&
+            std::ranges::find(nodes_, outcome.origin(), &Node::server) != nodes_.end()) {
             return {.answer = Verdict::Answer::failed,
                     .code = Errc::misconfigured,
                     .detail = "this server has answered under another address already"};

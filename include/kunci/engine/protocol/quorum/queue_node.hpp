@@ -1,11 +1,11 @@
 #pragma once
 
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/node_set.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <vector>
@@ -20,7 +20,7 @@ class QueueNode {
 
     [[nodiscard]] NodeIndex at(TimePoint now) const {
         const NodeSet failing = failing_at(now);
-        const auto found = algo::find_if(nodes_, [&](NodeIndex node) { return !failing.has(node); });
+        const auto found = std::ranges::find_if(nodes_, [&](NodeIndex node) { return !failing.has(node); });
         return found != nodes_.end() ? *found : nodes_.front();
     }
 

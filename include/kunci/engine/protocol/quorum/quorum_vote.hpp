@@ -285,7 +285,7 @@ class QuorumVote final : public Vote {
         const LeaseNode& node = nodes[*with_veto];
         const bool refuses =
             node.voted_no() && !algo::contains(terms.own_orphans, node.exchange.verdict().holder);
-        return refuses || algo::any_of(nodes, has_waiters);
+        return refuses || std::ranges::any_of(nodes, has_waiters);
     }
 
     /// Why to wait for the remaining nodes. `state`: the result of the vote. `contended`: the nodes that have
@@ -300,13 +300,13 @@ class QuorumVote final : public Vote {
         const auto may_grant = [](const LeaseNode& node) {
             return !node.answered() && node.exchange.is_acquire();
         };
-        if (terms.looks_past_queue && state == LeaseTry::refused && algo::any_of(nodes, may_grant))
+        if (terms.looks_past_queue && state == LeaseTry::refused && std::ranges::any_of(nodes, may_grant))
             return Stragglers::Worth::refusals;
         if (first_contact_) return Stragglers::Worth::identities;
         // A node that has granted the lock may have a second claim in flight, for the fencing token. Without
         // the reply to that claim, the release would have to be repeated many times.
         const auto is_asked_again = [](const LeaseNode& node) { return !node.answered() && node.has_key(); };
-        if (algo::any_of(nodes, is_asked_again)) return Stragglers::Worth::cleaning_up;
+        if (std::ranges::any_of(nodes, is_asked_again)) return Stragglers::Worth::cleaning_up;
         // Under contention, each refusal that is not awaited costs extra commands to clean up.
         const bool others_ask = state == LeaseTry::refused || !earlier_rounds_.is_empty();
         return others_ask ? Stragglers::Worth::cleaning_up : Stragglers::Worth::nothing;
@@ -320,7 +320,7 @@ class QuorumVote final : public Vote {
         const auto has_lost_key = [](const LeaseNode& node) {
             return node.had_it_last && node.voted_no() && !node.may_be_released();
         };
-        const bool may_be_lost = result == LeaseRelease::released && algo::any_of(nodes, has_lost_key);
+        const bool may_be_lost = result == LeaseRelease::released && std::ranges::any_of(nodes, has_lost_key);
         return may_be_lost ? Stragglers::Worth::reasons : Stragglers::Worth::cleaning_up;
     }
 

@@ -5,7 +5,6 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/connection/server_info.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
 #include <kunci/errc.hpp>
@@ -64,7 +63,7 @@ class ServerIdentities {
         }
         const auto* session = outcome.origin() == 0
                                   ? node.sessions.begin()
-                                  : algo::find(node.sessions, outcome.origin(), &Session::origin);
+                                  : std::ranges::find(node.sessions, outcome.origin(), &Session::origin);
         const bool is_known = session != node.sessions.end();
         if (is_known) outcome.set_origin(session->server);
         if (!is_known) node.known = false;

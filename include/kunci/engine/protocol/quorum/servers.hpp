@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/detail/algo.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
 
 #include <algorithm>
@@ -42,7 +41,7 @@ inline void check_nodes(const Addresses& addresses) {
 [[nodiscard]] inline std::vector<std::size_t> nodes_by_address(const Addresses& addresses) {
     std::vector<std::size_t> nodes;
     for (std::size_t node = 0; node < addresses.size(); ++node) nodes.push_back(node);
-    algo::sort(nodes, [&](std::size_t one, std::size_t other) {
+    std::ranges::sort(nodes, [&](std::size_t one, std::size_t other) {
         return addresses[one] != addresses[other] ? addresses[one] < addresses[other] : one < other;
     });
     return nodes;

@@ -77,7 +77,7 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
     const auto has_voted = [&](const LeaseNode& other) {
         return &other != &node && other.server == server && other.key.certain_until() > now;
     };
-    if (server == 0 || !algo::any_of(nodes, has_voted)) {
+    if (server == 0 || !std::ranges::any_of(nodes, has_voted)) {
         node.server = server;
         return;
     }
@@ -90,7 +90,7 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
     const auto has_it = [&](const LeaseNode& other) {
         return &other != &node && other.server == node.server && other.has_key();
     };
-    return node.server != 0 && algo::any_of(nodes, has_it);
+    return node.server != 0 && std::ranges::any_of(nodes, has_it);
 }
 
 /// The state of a try, given the replies so far.
@@ -144,13 +144,14 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
 
 /// Whether any node has refused the last operation, even if a quorum agreed.
 [[nodiscard]] inline bool was_refused_somewhere(const LeaseNodes& nodes) {
-    return algo::any_of(nodes, [](const LeaseNode& node) { return node.exchange.said(Verdict::Answer::no); });
+    return std::ranges::any_of(nodes,
+                               [](const LeaseNode& node) { return node.exchange.said(Verdict::Answer::no); });
 }
 
 /// Whether each node has refused the try, has replied with an error, or was not reached. Any other node may be working and
 /// have our key, which must not keep others from a quorum during a long pause.
 [[nodiscard]] inline bool grants_nowhere(const LeaseNodes& nodes) {
-    return algo::all_of(nodes, [](const LeaseNode& node) {
+    return std::ranges::all_of(nodes, [](const LeaseNode& node) {
         const bool is_silent =
             node.exchange.said(Verdict::Answer::unknown) && !node.exchange.verdict().in_reply;
         return node.answered() && !node.has_key() && !is_silent;
@@ -159,7 +160,7 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
 
 /// Whether a plain SET was refused in the last try. That reply does not give the TTL of the holder's key.
 [[nodiscard]] inline bool set_was_refused(const LeaseNodes& nodes) {
-    return algo::any_of(nodes, [](const LeaseNode& node) {
+    return std::ranges::any_of(nodes, [](const LeaseNode& node) {
         return node.exchange.verb() == Verb::set && node.exchange.said(Verdict::Answer::no);
     });
 }
@@ -172,7 +173,7 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
         const Verdict& verdict = node.exchange.verdict();
         return node.voted_no() && (verdict.holder != 0 || verdict.holder_is_earlier_round);
     };
-    if (algo::any_of(nodes, names_holder)) return holder_of_quorum(nodes) == 0;
+    if (std::ranges::any_of(nodes, names_holder)) return holder_of_quorum(nodes) == 0;
     return count_nodes(nodes, &LeaseNode::voted_yes) != 0;
 }
 
@@ -226,7 +227,7 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
         common.answer = Verdict::Answer::no;
         common.holder_ttl = holder_ttl(all);
     }
-    const auto first = algo::find(all, common.code, &Verdict::code);
+    const auto first = std::ranges::find(all, common.code, &Verdict::code);
     if (first != all.end()) common.code_word = first->code_word;
     common.permanent = algo::count_if(all, failed_permanently) > can_miss;
     common.nodes = std::make_shared<const std::vector<Verdict>>(std::move(all));

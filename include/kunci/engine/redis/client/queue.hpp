@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
 
@@ -48,7 +47,7 @@ class Queue {
     void take_out(Wanted wanted) {
         [[maybe_unused]] const std::size_t count = calls_.size();
         std::ptrdiff_t urgent = 0;
-        algo::erase_if(calls_, [&](PendingCall* each) {
+        std::erase_if(calls_, [&](PendingCall* each) {
             // Read first: `wanted` may settle the call, and its thread may then destroy it.
             const bool is_urgent = each->command().is_urgent();
             const bool out = wanted(*each);

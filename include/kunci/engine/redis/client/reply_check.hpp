@@ -6,10 +6,10 @@
 
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/reply_kinds.hpp>
-#include <kunci/detail/algo.hpp>
 
 #include <strings.h>
 
+#include <algorithm>
 #include <array>
 #include <string_view>
 
@@ -19,7 +19,7 @@ namespace kunci::detail::redis {
 [[nodiscard]] inline bool is_checked_command(std::string_view name) noexcept {
     constexpr std::array<std::string_view, 9> names{"SET", "EVAL", "EVALSHA", "DELEX", "DELIFEQ",
                                                     "CAD", "CAS",  "PTTL",    "WAIT"};
-    return algo::any_of(names, [name](std::string_view each) {
+    return std::ranges::any_of(names, [name](std::string_view each) {
         return each.size() == name.size() && ::strncasecmp(each.data(), name.data(), name.size()) == 0;
     });
 }

@@ -2,7 +2,6 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/engine/redis/client/caller.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
@@ -145,7 +144,7 @@ class Sessions {
     /// Returns the first pipeline for which `predicate` is true, or null.
     [[nodiscard]] Pipeline* find(bool (Pipeline::*predicate)() const noexcept) const noexcept {
         const auto found =
-            algo::find_if(pipelines_, [&](const auto& each) { return ((*each).*predicate)(); });
+            std::ranges::find_if(pipelines_, [&](const auto& each) { return ((*each).*predicate)(); });
         return found != pipelines_.end() ? found->get() : nullptr;
     }
 

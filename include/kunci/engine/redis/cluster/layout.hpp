@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/engine/redis/cluster/slot_ranges.hpp>
@@ -64,8 +63,8 @@ struct Layout {
 
     /// Empty if no node has this address.
     [[nodiscard]] Key key_at(const HostAndPort& address) const {
-        const auto found =
-            algo::find_if(members, [&](const auto& each) { return each.second.node.address == address; });
+        const auto found = std::ranges::find_if(
+            members, [&](const auto& each) { return each.second.node.address == address; });
         return found != members.end() ? found->first : Key{};
     }
 
@@ -79,8 +78,8 @@ struct Layout {
     /// Whether both have a node in common. True if either has no IDs, because then nobody can tell.
     [[nodiscard]] bool is_same_cluster(const Layout& other) const {
         if (!has_ids() || !other.has_ids()) return true;
-        if (algo::any_of(further_ids, [&](const Key& each) { return other.knows(each); })) return true;
-        return algo::any_of(members, [&](const auto& each) {
+        if (std::ranges::any_of(further_ids, [&](const Key& each) { return other.knows(each); })) return true;
+        return std::ranges::any_of(members, [&](const auto& each) {
             return !each.second.node.id.empty() && other.knows(each.first);
         });
     }
@@ -102,7 +101,7 @@ struct Layout {
     }
 
     [[nodiscard]] bool has_ids() const {
-        return algo::any_of(members, [](const auto& each) { return !each.second.node.id.empty(); });
+        return std::ranges::any_of(members, [](const auto& each) { return !each.second.node.id.empty(); });
     }
 };
 

@@ -28,7 +28,7 @@ struct Opinion {
     std::vector<const Opinion*> some;
     for (const Opinion& each : opinions) {
         const auto is_same = [&](const Opinion* other) { return other->witness == each.witness; };
-        if (!each.witness.empty() && !algo::any_of(some, is_same)) some.push_back(&each);
+        if (!each.witness.empty() && !std::ranges::any_of(some, is_same)) some.push_back(&each);
     }
     if (some.empty() && !opinions.empty()) some.push_back(&opinions.front());
     return some;
@@ -155,7 +155,7 @@ class LayoutVote {
 
     [[nodiscard]] HostAndPort address_after(const HostAndPort& before, const std::vector<HostAndPort>& said) {
         if (const HostAndPort* agreed = said_twice(said)) return *agreed;
-        const auto other = algo::find_if(said, [&](const HostAndPort& each) {
+        const auto other = std::ranges::find_if(said, [&](const HostAndPort& each) {
             return each != before && each.port != 0 && !is_failing_(each);
         });
         if (other == said.end()) return before;

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/engine/redis/cluster/layout.hpp>
 #include <kunci/engine/redis/net/url_hosts.hpp>
 #include <kunci/time.hpp>
@@ -85,7 +84,7 @@ class NodeOrder {
     }
 
     [[nodiscard]] bool is_doubted(const HostAndPort& node, TimePoint now) const noexcept {
-        return algo::any_of(entries_, [&](const Entry& each) {
+        return std::ranges::any_of(entries_, [&](const Entry& each) {
             return now < each.doubted_until && each.contact.address == node;
         });
     }
@@ -123,7 +122,8 @@ class NodeOrder {
 
   private:
     [[nodiscard]] std::vector<Entry>::iterator find(const HostAndPort& node) noexcept {
-        return algo::find_if(entries_, [&](const Entry& each) { return each.contact.address == node; });
+        return std::ranges::find_if(entries_,
+                                    [&](const Entry& each) { return each.contact.address == node; });
     }
 
     std::vector<Entry> entries_;

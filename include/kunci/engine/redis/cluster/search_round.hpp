@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/detail/algo.hpp>
 #include <kunci/engine/redis/cluster/layout.hpp>
 #include <kunci/engine/redis/cluster/layout_vote.hpp>
 #include <kunci/engine/redis/cluster/table_answer.hpp>
@@ -45,7 +44,7 @@ class SearchRound {
         note_failure(node,
                      {Errc::witnesses_disagree, "it is in the cluster of " + first->node.address.text()});
         if (!node.is_listed()) return;
-        const auto found = algo::find_if(
+        const auto found = std::ranges::find_if(
             others_, [&](const Group& each) { return each.front().layout.is_same_cluster(layout); });
         Group& group = found != others_.end() ? *found : others_.emplace_back();
         group.push_back({node.address, std::move(layout)});
@@ -86,7 +85,7 @@ class SearchRound {
         const auto has_answered = [](const Trouble& each) {
             return group_of(each.code) != Errc::unreachable && group_of(each.code) != Errc::maybe_executed;
         };
-        const auto found = algo::find_if(said_, has_answered);
+        const auto found = std::ranges::find_if(said_, has_answered);
         if (found != said_.end()) return found->code;
         if (said_.size() + hosts.failures.size() == 1) {
             const Errc only = (said_.empty() ? hosts.failures : said_).front().code;
@@ -94,7 +93,7 @@ class SearchRound {
         }
         const auto is_silent = [](const Trouble& each) { return is_timeout(each.code); };
         const bool has_met_silence =
-            algo::any_of(said_, is_silent) || algo::any_of(hosts.failures, is_silent);
+            std::ranges::any_of(said_, is_silent) || std::ranges::any_of(hosts.failures, is_silent);
         return has_met_silence ? Errc::connect_timeout : Errc::unreachable;
     }
 

@@ -2,10 +2,10 @@
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/engine/redis/net/reply_parts.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -77,7 +77,8 @@ struct SlotRange {
         if (!range) return std::nullopt;
         ranges.push_back(*std::move(range));
     }
-    algo::sort(ranges, [](const SlotRange& one, const SlotRange& other) { return one.first < other.first; });
+    std::ranges::sort(ranges,
+                      [](const SlotRange& one, const SlotRange& other) { return one.first < other.first; });
     for (std::size_t i = 1; i < ranges.size(); ++i) {
         if (ranges[i].first <= ranges[i - 1].last) return std::nullopt;
     }

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/slot_owner.hpp>
@@ -74,7 +73,7 @@ class SlotTable {
     /// Returns the place of `master`, and gives it one if it has none. Returns `nowhere` if all are taken.
     [[nodiscard]] Place place_for(const HostAndPort& master) {
         const auto found =
-            algo::find_if(places_, [&](const auto& each) { return each && each->address == master; });
+            std::ranges::find_if(places_, [&](const auto& each) { return each && each->address == master; });
         if (found != places_.end()) return static_cast<Place>(found - places_.begin());
         const Place place = free_place_after(nowhere);
         if (place != nowhere) places_[place] = Master{master};
@@ -103,7 +102,7 @@ class SlotTable {
         std::erase_if(moved_at_, [&](const auto& each) { return owners[each.first] == owners_[each.first]; });
         for (const auto& [slot, at] : moved_at_) owners[slot] = owners_[slot];
         owners_.swap(owners);
-        const auto lowest = algo::find_if(owners_, [](Place each) { return each != nowhere; });
+        const auto lowest = std::ranges::find_if(owners_, [](Place each) { return each != nowhere; });
         first_ = lowest != owners_.end() ? *lowest : nowhere;
         return left;
     }
@@ -131,7 +130,7 @@ class SlotTable {
         std::vector<bool> is_moved_to(places_.size());
         for (const auto& [slot, at] : moved_at_) is_moved_to[owners_[slot]] = true;
         std::vector<Place> left = masters();
-        algo::erase_if(left, [&](Place each) {
+        std::erase_if(left, [&](Place each) {
             const Master& master = *places_[each];
             const auto found = by_address.find(master.address.text());
             if (found == by_address.end()) return static_cast<bool>(is_moved_to[each]);

@@ -2,7 +2,6 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/os/tcp.hpp>
 #include <kunci/engine/redis/cluster/table_answer.hpp>
 #include <kunci/engine/redis/connect/connector.hpp>
@@ -16,6 +15,7 @@
 
 #include <poll.h>
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <functional>
@@ -119,7 +119,7 @@ class TableLink {
 
     [[nodiscard]] Asked& move_to_front(const Contact& node) {
         constexpr std::size_t most = 32;
-        const auto found = algo::find(asked_, node, &Asked::node);
+        const auto found = std::ranges::find(asked_, node, &Asked::node);
         if (found == asked_.end()) asked_.emplace_front(node, target_);
         if (found != asked_.end()) asked_.splice(asked_.begin(), asked_, found);
         if (asked_.size() > most) asked_.pop_back();

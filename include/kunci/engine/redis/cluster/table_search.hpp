@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/engine/redis/cluster/layout.hpp>
 #include <kunci/engine/redis/cluster/layout_vote.hpp>
 #include <kunci/engine/redis/cluster/node_order.hpp>
@@ -258,7 +257,7 @@ class TableSearch {
         const auto names_master = [](const auto& each) {
             return each.second.is_master() && each.second.node.has_address();
         };
-        if (algo::any_of(result.members, names_master)) layout_ = std::move(result);
+        if (std::ranges::any_of(result.members, names_master)) layout_ = std::move(result);
         if (!std::exchange(has_table_, true)) order_.spread(random_);
         for (const Opinion& each : round_->ours) {
             order_.mark(each.asked, &NodeOrder::Entry::is_ours);

@@ -3,7 +3,6 @@
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/os/tcp.hpp>
 #include <kunci/engine/redis/connect/credential_source.hpp>
 #include <kunci/engine/redis/connect/login.hpp>
@@ -217,7 +216,7 @@ class Connector {
         const auto find_addresses = [&](const Limit& within) {
             std::vector<Endpoint> found =
                 resolver_.resolve(within, SteadyClock::now() + ConnectRace::longest_pause).endpoints;
-            algo::erase_if(found, [&](const Endpoint& each) { return each == endpoint; });
+            std::erase_if(found, [&](const Endpoint& each) { return each == endpoint; });
             found.push_back(endpoint);  // last, because it may hang
             return found;
         };

@@ -53,7 +53,7 @@ class ConnectRace {
         const Duration share =
             saturating_until(SteadyClock::now(), wanted_by) / static_cast<Duration::rep>(endpoints.size());
         while (true) {
-            const bool is_due = SteadyClock::now() >= next_at_ || !algo::any_of(entries_, is_open);
+            const bool is_due = SteadyClock::now() >= next_at_ || !std::ranges::any_of(entries_, is_open);
             Entry* ended = is_due ? start(endpoints, share) : await(limit.or_at(next_at_));
             if (ended != nullptr) {
                 Connected result = take(*ended, endpoints);
@@ -102,7 +102,7 @@ class ConnectRace {
     /// Opens a socket to the next address. Returns its entry if the connect has ended at once.
     [[nodiscard]] Entry* start(const std::vector<Endpoint>& endpoints, Duration share) {
         const Endpoint& endpoint = endpoints[turn_++ % endpoints.size()];
-        const bool is_repeat = algo::find(entries_, endpoint, &Entry::endpoint) != entries_.end();
+        const bool is_repeat = std::ranges::find(entries_, endpoint, &Entry::endpoint) != entries_.end();
         next_at_ = SteadyClock::now() + (!is_repeat ? std::clamp(share, shortest_pause, first_pause)
                                          : endpoints.size() > 1 ? longest_pause / 2
                                                                 : longest_pause);
@@ -151,7 +151,7 @@ class ConnectRace {
             if (error == 0 || each.endpoint == result.endpoint) each = {};
         }
         for (turn_ = 0; endpoints[turn_] != result.endpoint;) ++turn_;  // the next address moves up
-        algo::erase_if(endpoints, [&](const Endpoint& each) { return each == result.endpoint; });
+        std::erase_if(endpoints, [&](const Endpoint& each) { return each == result.endpoint; });
         next_at_ = TimePoint::min();
         return result;
     }

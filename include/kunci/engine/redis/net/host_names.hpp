@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/redis/net/endpoint.hpp>
@@ -86,7 +85,7 @@ class HostNames {
             const std::size_t taken = std::min(host.addresses.size(), most_addresses / hosts_.size());
             for (std::size_t i = 0; i < taken; ++i) {
                 const HostAndPort address{host.addresses[i], host.name.port};
-                if (algo::find(all.contacts, address, &Contact::address) == all.contacts.end())
+                if (std::ranges::find(all.contacts, address, &Contact::address) == all.contacts.end())
                     all.contacts.push_back({address, host.name.host});
             }
             if (taken != 0) continue;

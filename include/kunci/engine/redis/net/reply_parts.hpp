@@ -3,9 +3,9 @@
 #include <kunci/connection/error_phrases.hpp>
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/errc.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <limits>
@@ -42,7 +42,7 @@ namespace kunci::detail {
                                                                   std::string_view asked_host = {}) {
     constexpr std::size_t longest_host = 255;
     const auto is_printable = [](char c) { return c > ' ' && c < '\x7F'; };
-    if (host.size() > longest_host || !algo::all_of(host, is_printable)) return std::nullopt;
+    if (host.size() > longest_host || !std::ranges::all_of(host, is_printable)) return std::nullopt;
     if (host.empty()) host = asked_host;
     if (host.empty() || host == "?") return std::nullopt;
     if (port < 1 || port > std::numeric_limits<std::uint16_t>::max()) return std::nullopt;

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/engine/redis/sentinel/answer.hpp>
 #include <kunci/engine/redis/sentinel/master_vote.hpp>
 #include <kunci/engine/redis/sentinel/sentinel_roster.hpp>
@@ -101,7 +100,7 @@ class MasterChoice {
         if (has_other_address(voices, *member->report()))
             return member->role == Role::not_asked || is_denied(winner.report->master);
         if (is_denied(named)) return true;
-        return named == winner.report->master && algo::any_of(voices, [&](const Voice& each) {
+        return named == winner.report->master && std::ranges::any_of(voices, [&](const Voice& each) {
                    return each.report->master != named && has_replica(*each.report, named);
                });
     }
@@ -112,7 +111,7 @@ class MasterChoice {
         const std::vector<Voice> voices = roster_.voices(now);
         if (voices.empty()) return roster_.failure(since);
         const bool is_complete = (is_overdue_ || roster_.pending() == 0) &&
-                                 algo::find(voices, Role::not_asked, &Voice::role) == voices.end();
+                                 std::ranges::find(voices, Role::not_asked, &Voice::role) == voices.end();
         return is_complete ? std::optional{Errc::witnesses_disagree} : std::nullopt;
     }
 
@@ -137,7 +136,7 @@ class MasterChoice {
             return !each.contact.is_listed() || each.names(winner.report->master);
         };
         return winner.is_of_url ||
-               (roster_.hosts().failures.empty() && algo::all_of(roster_.members(), agrees));
+               (roster_.hosts().failures.empty() && std::ranges::all_of(roster_.members(), agrees));
     }
 
     void choose_first(const std::vector<Voice>& voices, TimePoint now) {
@@ -153,13 +152,14 @@ class MasterChoice {
     [[nodiscard]] bool awaits_address(const std::vector<Voice>& voices, const Report& report) const {
         if (has_other_address(voices, report)) {
             return !Voice{.role = roster_.role_of(report.master)}.names_master() &&
-                   algo::find(voices, Role::not_asked, &Voice::role) != voices.end();
+                   std::ranges::find(voices, Role::not_asked, &Voice::role) != voices.end();
         }
         const auto means_other_machine = [&](const SentinelRoster::Member& each) {
             return each.names(report.master) && is_loopback(report.master) &&
                    !is_loopback(each.contact.address);
         };
-        return !is_overdue_ && roster_.pending() != 0 && algo::any_of(roster_.members(), means_other_machine);
+        return !is_overdue_ && roster_.pending() != 0 &&
+               std::ranges::any_of(roster_.members(), means_other_machine);
     }
 
     void reconsider(const std::vector<Voice>& voices, TimePoint now) {

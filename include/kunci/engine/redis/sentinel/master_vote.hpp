@@ -23,7 +23,7 @@ namespace kunci::detail::sentinel {
 [[nodiscard]] inline bool succeeds(const Report& newer, const Report& older) {
     if (newer.epoch <= older.epoch) return false;
     const bool is_stranger = !newer.id.empty() && !older.peers.empty() &&
-                             algo::find(older.peers, newer.id, &Peer::id) == older.peers.end();
+                             std::ranges::find(older.peers, newer.id, &Peer::id) == older.peers.end();
     if (is_stranger) return false;
     if (!older.replicas.empty()) return has_replica(older, newer.master);
     return newer.former == older.master || has_replica(newer, older.master);
@@ -64,7 +64,8 @@ struct Voice {
 }
 
 [[nodiscard]] inline bool has_other_address(const std::vector<Voice>& voices, const Report& report) {
-    return algo::any_of(voices, [&](const Voice& each) { return is_other_address(*each.report, report); });
+    return std::ranges::any_of(voices,
+                               [&](const Voice& each) { return is_other_address(*each.report, report); });
 }
 
 /// The server that most sentinels back.
@@ -84,7 +85,7 @@ struct Winner {
             return other.report->id == each.report->id && other.report->master == each.report->master;
         };
         if (only_listed && !each.is_listed) continue;
-        if (each.report->id.empty() || !algo::any_of(distinct, is_same)) distinct.push_back(each);
+        if (each.report->id.empty() || !std::ranges::any_of(distinct, is_same)) distinct.push_back(each);
     }
     std::vector<Voice> voters;
     for (const Voice& each : distinct) {
@@ -120,7 +121,8 @@ struct Winner {
         best = &candidate;
         winner = {candidate.report, votes, voters.size()};
     }
-    winner.is_of_url = winner.votes >= 2 && algo::find(voters, false, &Voice::is_listed) == voters.end();
+    winner.is_of_url =
+        winner.votes >= 2 && std::ranges::find(voters, false, &Voice::is_listed) == voters.end();
     if (best == nullptr || best->role == Role::proven || !has_other_address(candidates, *best->report))
         return winner;
     winner.votes = std::min(winner.votes, count_naming(all, best->report->master));
@@ -135,11 +137,12 @@ struct Winner {
     if (const Winner of_all = winner_of(voices, voters_among(voices, false)); of_all.report != nullptr)
         return of_all;
     // Without the list of replicas, only this shows that a sentinel lags behind.
-    algo::erase_if(listed, [&](const Voice& each) {
+    std::erase_if(listed, [&](const Voice& each) {
         const auto is_newer = [&](const Voice& other) {
             return other.names_master() && other.report->epoch > each.report->epoch;
         };
-        return each.role == Role::silent && each.report->replicas.empty() && algo::any_of(voices, is_newer);
+        return each.role == Role::silent && each.report->replicas.empty() &&
+               std::ranges::any_of(voices, is_newer);
     });
     return winner_of(voices, listed);
 }

@@ -48,7 +48,7 @@ class SentinelRoster {
     [[nodiscard]] const UrlHosts& hosts() const { return hosts_; }
 
     [[nodiscard]] const Member* find(const Contact& contact) const {
-        const auto found = algo::find(members_, contact, &Member::contact);
+        const auto found = std::ranges::find(members_, contact, &Member::contact);
         return found != members_.end() ? &*found : nullptr;
     }
 
@@ -67,7 +67,7 @@ class SentinelRoster {
 
     /// Ignores a sentinel that is not asked any more.
     void note(const Contact& sentinel, Answer answer, TimePoint now) {
-        const auto member = algo::find(members_, sentinel, &Member::contact);
+        const auto member = std::ranges::find(members_, sentinel, &Member::contact);
         if (member == members_.end()) return;
         const Report* report = std::get_if<Report>(&answer);
         member->role = report != nullptr ? role_of(report->master) : Role::not_asked;
@@ -81,7 +81,8 @@ class SentinelRoster {
     }
 
     [[nodiscard]] Role role_of(const HostAndPort& server) const {
-        const auto found = algo::find_if(members_, [&](const Member& each) { return each.names(server); });
+        const auto found =
+            std::ranges::find_if(members_, [&](const Member& each) { return each.names(server); });
         return found != members_.end() ? found->role : Role::not_asked;
     }
     void note_role(const HostAndPort& server, Role role) {
@@ -113,13 +114,13 @@ class SentinelRoster {
 
     /// Whether each sentinel of the URL names `master`, but for those that have never given a report.
     [[nodiscard]] bool all_listed_name(const HostAndPort& master) const {
-        return algo::all_of(members_, [&](const Member& each) {
+        return std::ranges::all_of(members_, [&](const Member& each) {
             return !each.contact.is_listed() || !each.has_ever_reported || each.names(master);
         });
     }
 
     [[nodiscard]] bool has_heard_learned() const {
-        return algo::any_of(
+        return std::ranges::any_of(
             members_, [](const Member& each) { return !each.contact.is_listed() && each.has_ever_reported; });
     }
 
@@ -132,7 +133,7 @@ class SentinelRoster {
                 const std::string& known = each.report() != nullptr ? each.report()->id : each.expected_id;
                 return each.contact.address == member.contact.address || (!id.empty() && known == id);
             };
-            if (learned == most_learned || algo::any_of(members, is_same)) return;
+            if (learned == most_learned || std::ranges::any_of(members, is_same)) return;
             member.expected_id = id;
             members.push_back(std::move(member));
             ++learned;
@@ -174,7 +175,7 @@ class SentinelRoster {
                 return code;
         }
         if (codes.size() != all) return std::nullopt;
-        return algo::any_of(codes, is_timeout) ? Errc::connect_timeout : Errc::unreachable;
+        return std::ranges::any_of(codes, is_timeout) ? Errc::connect_timeout : Errc::unreachable;
     }
 
     /// Returns what each sentinel has said last, for messages.

@@ -2,7 +2,6 @@
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/stop_source.hpp>
 #include <kunci/engine/redis/client/failover_listeners.hpp>
 #include <kunci/engine/redis/connect/master_finder.hpp>
@@ -200,8 +199,8 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
         }
         for (const auto& member : choice_.roster().members()) {
             const auto serves = [&](const auto& each) { return each && each->contact() == member.contact; };
-            const auto free = algo::find_if(links_, [](const auto& each) { return !each; });
-            if (free == links_.end() || algo::any_of(links_, serves)) continue;
+            const auto free = std::ranges::find_if(links_, [](const auto& each) { return !each; });
+            if (free == links_.end() || std::ranges::any_of(links_, serves)) continue;
             SentinelLink::Owner& owner = *this;
             *free = std::make_unique<SentinelLink>(target_, member.contact, owner);
         }

@@ -4,7 +4,6 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/node_set.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
@@ -13,6 +12,7 @@
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -120,8 +120,8 @@ class IdentifiedCalls final : public Transport::Calls {
     /// Returns a held completion whose node has no `INFO server` in flight any more. If the server is still
     /// unidentified, its reply must not count, so the outcome becomes unknown.
     [[nodiscard]] std::optional<Completion> take_held() {
-        const auto found =
-            algo::find_if(held_, [this](const Completion& each) { return !asking_.has(node_of(each.tag)); });
+        const auto found = std::ranges::find_if(
+            held_, [this](const Completion& each) { return !asking_.has(node_of(each.tag)); });
         if (found == held_.end()) return std::nullopt;
         if (!identify(*found)) {
             found->outcome = Fault{.code = Errc::no_answer};

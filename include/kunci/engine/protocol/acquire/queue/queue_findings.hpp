@@ -1,12 +1,12 @@
 #pragma once
 
-#include <kunci/detail/algo.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
 #include <kunci/engine/scripts/queue_functions.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <optional>
 
 // What the replies to a lease say about the queue of its lock.
@@ -40,7 +40,7 @@ struct HandOver {
 
 /// Whether a node has refused a release that hands over, and then accepted a plain one.
 [[nodiscard]] inline bool hand_over_is_forbidden(const Lease& lease) {
-    return algo::any_of(lease.nodes(), [](const LeaseNode& node) {
+    return std::ranges::any_of(lease.nodes(), [](const LeaseNode& node) {
         return node.hand_over == LeaseNode::HandOver::refused && node.exchange.is_definite();
     });
 }

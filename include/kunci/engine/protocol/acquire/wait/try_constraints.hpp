@@ -1,11 +1,11 @@
 #pragma once
 
-#include <kunci/detail/algo.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <optional>
 
 namespace kunci::detail::protocol {
@@ -19,7 +19,7 @@ class TryConstraints {
     /// terms.
     [[nodiscard]] static std::optional<TryConstraints> of(const Verdict& verdict, const LeaseTerms& terms) {
         const auto anywhere = [&](auto is_so) {
-            return verdict.nodes ? algo::any_of(*verdict.nodes, is_so) : is_so(verdict);
+            return verdict.nodes ? std::ranges::any_of(*verdict.nodes, is_so) : is_so(verdict);
         };
         if (anywhere(rejects_the_command)) return TryConstraints{terms, terms.ttl};
         const bool was_hurried = terms.try_timeout() < terms.operation_timeout && anywhere(ran_out_of_time);
