@@ -16,7 +16,6 @@
 
 #include <algorithm>
 #include <charconv>
-#include <chrono>
 #include <future>
 #include <iostream>
 #include <optional>

@@ -12,7 +12,6 @@
 #include "terminal_width.hpp"
 
 #include <algorithm>
-#include <chrono>
 #include <cstddef>
 #include <iomanip>
 #include <optional>

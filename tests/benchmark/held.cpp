@@ -21,7 +21,6 @@
 #include <iostream>
 #include <list>
 #include <mutex>
-#include <stdexcept>
 #include <stop_token>
 #include <string>
 #include <string_view>

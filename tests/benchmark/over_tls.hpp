@@ -7,7 +7,6 @@
 #include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
-#include <kunci/url/redis_url.hpp>
 
 #include "server.hpp"
 #include "support/loopback.hpp"
@@ -19,7 +18,6 @@
 #include <netinet/tcp.h>
 #include <openssl/ssl.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include <array>
 #include <cstddef>

@@ -4,7 +4,6 @@
 #include <kunci/kunci.hpp>
 
 #include "server.hpp"
-#include "support/child_process.hpp"
 #include "support/queue_reaches.hpp"
 #include "support/raw_client.hpp"
 #include "support/redis_server.hpp"

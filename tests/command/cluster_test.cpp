@@ -12,7 +12,6 @@
 
 #include <cstddef>
 #include <string>
-#include <vector>
 
 namespace kunci::test {
 namespace {

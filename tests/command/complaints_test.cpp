@@ -9,11 +9,9 @@
 
 #include <algorithm>
 #include <chrono>
-#include <cmath>
 #include <memory>
 #include <string>
 #include <thread>
-#include <vector>
 
 namespace kunci::test {
 namespace {

@@ -3,7 +3,6 @@
 #include "program.hpp"
 #include "support/number_of.hpp"
 #include "support/rounds.hpp"
-#include "support/slack.hpp"
 #include "support/wall_clock.hpp"
 
 #include <gtest/gtest.h>
@@ -11,7 +10,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <cstdlib>
 #include <memory>
 #include <string>
 #include <vector>

@@ -3,7 +3,6 @@
 #include "fixtures.hpp"
 #include "program.hpp"
 #include "support/redis_server.hpp"
-#include "support/slack.hpp"
 
 #include <gtest/gtest.h>
 #include <signal.h>

@@ -12,7 +12,6 @@
 #include <array>
 #include <chrono>
 #include <cstddef>
-#include <memory>
 #include <sstream>
 #include <string>
 #include <vector>

@@ -18,7 +18,6 @@
 #include <chrono>
 #include <fstream>
 #include <string>
-#include <tuple>
 #include <vector>
 
 namespace {

@@ -16,7 +16,6 @@
 #include <cstddef>
 #include <fstream>
 #include <string>
-#include <vector>
 
 namespace kunci::test {
 namespace {

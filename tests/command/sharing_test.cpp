@@ -15,7 +15,6 @@
 #include <optional>
 #include <sstream>
 #include <string>
-#include <vector>
 
 namespace kunci::test::sharing {
 

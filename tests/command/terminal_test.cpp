@@ -2,7 +2,6 @@
 
 #include "program.hpp"
 
-#include <errno.h>
 #include <gtest/gtest.h>
 #include <poll.h>
 #include <pty.h>

@@ -22,7 +22,6 @@
 #include <cstddef>
 #include <future>
 #include <random>
-#include <set>
 #include <stdexcept>
 #include <string>
 #include <utility>

@@ -37,9 +37,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
-#include <functional>
 #include <future>
-#include <initializer_list>
 #include <latch>
 #include <memory>
 #include <mutex>

@@ -20,7 +20,6 @@
 #include <cstddef>
 #include <set>
 #include <string>
-#include <string_view>
 #include <thread>
 #include <vector>
 

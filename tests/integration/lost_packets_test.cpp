@@ -12,7 +12,6 @@
 
 #include <gtest/gtest.h>
 #include <netdb.h>
-#include <netinet/in.h>
 #include <signal.h>
 #include <sys/socket.h>
 #include <unistd.h>

@@ -1,6 +1,5 @@
 // How old, full and foreign servers turn a connection away, and what the user is told.
 
-#include <kunci/engine/redis/connect/stream.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 

@@ -10,7 +10,6 @@
 #include <deque>
 #include <functional>
 #include <map>
-#include <optional>
 #include <stop_token>
 #include <string>
 #include <system_error>

@@ -6,7 +6,6 @@
 #include "support/recording_observer.hpp"
 
 #include <algorithm>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <list>

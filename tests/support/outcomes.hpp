@@ -9,7 +9,6 @@
 #include <chrono>
 #include <cstddef>
 #include <initializer_list>
-#include <stdexcept>
 #include <string>
 #include <string_view>
 

@@ -9,7 +9,6 @@
 
 #include "../answers.hpp"
 #include "../host_addresses.hpp"
-#include "../messages.hpp"
 #include "../options.hpp"
 #include "../servers.hpp"
 #include "../url_text.hpp"
@@ -19,7 +18,6 @@
 #include <cstddef>
 #include <functional>
 #include <iterator>
-#include <string>
 #include <utility>
 #include <vector>
 

@@ -2,8 +2,6 @@
 
 // The result of one check of `kunci doctor`.
 
-#include "../messages.hpp"
-
 #include <string>
 #include <vector>
 

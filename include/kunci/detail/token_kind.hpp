@@ -41,7 +41,7 @@ inline constexpr std::int64_t no_limit = std::numeric_limits<std::int64_t>::max(
 }
 
 /// The digits of a token end with as many of their first ones, if its release will send the first waiter a message.
-/// That *notify flag* costs the server nothing, and every reader of the old format accepts it.
+/// That *notify flag* costs the server nothing, and leaves the format of a token as it is.
 inline constexpr std::size_t notify_flag_digits = 4;
 
 [[nodiscard]] constexpr bool notifies_at_release(std::string_view token) noexcept {

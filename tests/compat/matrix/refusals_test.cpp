@@ -12,7 +12,6 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
-#include <string>
 
 namespace kunci::test {
 namespace {

@@ -8,8 +8,6 @@
 #include <array>
 #include <atomic>
 #include <cstddef>
-#include <string>
-#include <system_error>
 #include <thread>
 #include <vector>
 

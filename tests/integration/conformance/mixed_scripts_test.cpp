@@ -7,7 +7,6 @@
 #include <kunci/engine/scripts/shared_scripts.hpp>
 
 #include "script_bench.hpp"
-#include "support/raw_client.hpp"
 #include "support/rounds.hpp"
 
 #include <gtest/gtest.h>

@@ -6,7 +6,6 @@
 
 #include "script_bench.hpp"
 #include "support/mentions.hpp"
-#include "support/raw_client.hpp"
 #include "support/redis_server.hpp"
 
 #include <gtest/gtest.h>

@@ -21,7 +21,6 @@
 #include <string_view>
 #include <thread>
 #include <type_traits>
-#include <utility>
 #include <vector>
 
 // What every SubmittingConnection must do, whatever is behind it. A `Backend` is as in connection_conformance.hpp.

@@ -1,8 +1,6 @@
 // Times: what is given, what is kept, and what a clock does meanwhile.
 #include "support/actor.hpp"
 #include "support/locks_on_redis.hpp"
-#include "support/monitor.hpp"
-#include "support/server_faults.hpp"
 #include "support/wall_clock.hpp"
 
 #include <gtest/gtest.h>

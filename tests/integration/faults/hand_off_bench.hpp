@@ -10,11 +10,9 @@
 #include <chrono>
 #include <cstddef>
 #include <deque>
-#include <optional>
 #include <stdexcept>
 #include <stop_token>
 #include <string>
-#include <string_view>
 #include <system_error>
 #include <thread>
 #include <utility>

@@ -600,7 +600,6 @@ INSTANTIATE_TEST_SUITE_P(
                       Rights{"only_the_mark", {"resetkeys", "~lock:*", "~waiters:*"}},
                       Rights{"no_sorted_sets", {"-@sortedset"}}, Rights{"no_hashes", {"-@hash"}},
                       Rights{"no_time", {"-time"}},
-                      // What the README listed before there was a queue.
                       Rights{"those_of_a_plain_lock",
                              {"-@all", "resetkeys", "resetchannels", "+set", "+get", "+del", "+pttl",
                               "+pexpire", "+evalsha", "+eval", "~lock:*"}}),

@@ -4,20 +4,15 @@
 #include <kunci/engine/scripts/lock_scripts.hpp>
 
 #include "support/locks_on_redis.hpp"
-#include "support/monitor.hpp"
 
 #include <gtest/gtest.h>
 
-#include <algorithm>
 #include <chrono>
 #include <cstddef>
-#include <functional>
 #include <optional>
 #include <stop_token>
 #include <string>
 #include <system_error>
-#include <utility>
-#include <vector>
 
 namespace kunci::test {
 namespace {

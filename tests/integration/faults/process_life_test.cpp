@@ -6,7 +6,6 @@
 #include "support/monitor.hpp"
 #include "support/process_facts.hpp"
 #include "support/recording_observer.hpp"
-#include "support/server_faults.hpp"
 #include "support/signal_storm.hpp"
 #include "support/wall_clock.hpp"
 

@@ -1,9 +1,7 @@
 // What a server may be in.
-#include "support/actor.hpp"
 #include "support/cluster.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/monitor.hpp"
-#include "support/process_facts.hpp"
 #include "support/recording_observer.hpp"
 #include "support/reserved_port.hpp"
 #include "support/rounds.hpp"

@@ -17,7 +17,6 @@
 #include <deque>
 #include <memory>
 #include <stdexcept>
-#include <string>
 #include <system_error>
 
 namespace kunci::test::hand_off::readers_on_three {

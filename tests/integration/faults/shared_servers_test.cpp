@@ -13,11 +13,8 @@
 
 #include <gtest/gtest.h>
 
-#include <chrono>
-#include <deque>
 #include <string>
 #include <system_error>
-#include <vector>
 
 namespace kunci::test::hand_off::servers {
 

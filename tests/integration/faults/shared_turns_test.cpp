@@ -5,14 +5,12 @@
 #include "shared_bench.hpp"
 #include "support/mentions.hpp"
 #include "support/recording_observer.hpp"
-#include "support/server_faults.hpp"
 #include "support/thrown_by.hpp"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <chrono>
-#include <cstddef>
 #include <deque>
 #include <memory>
 #include <ostream>

@@ -5,7 +5,6 @@
 #include "support/process_facts.hpp"
 
 #include <gtest/gtest.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>

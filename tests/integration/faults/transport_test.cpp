@@ -1,8 +1,6 @@
 // What networks do to a connection.
 #include "support/actor.hpp"
 #include "support/locks_on_redis.hpp"
-#include "support/monitor.hpp"
-#include "support/process_facts.hpp"
 #include "support/recording_observer.hpp"
 #include "support/reserved_port.hpp"
 #include "support/server_faults.hpp"

@@ -7,7 +7,6 @@
 #include "support/monitor.hpp"
 #include "support/recording_observer.hpp"
 #include "support/sentinel_group.hpp"
-#include "support/slack.hpp"
 #include "support/stand_in.hpp"
 
 #include <gtest/gtest.h>

@@ -17,11 +17,8 @@
 #include <memory>
 #include <optional>
 #include <ostream>
-#include <stdexcept>
 #include <stop_token>
 #include <string>
-#include <string_view>
-#include <system_error>
 #include <thread>
 #include <tuple>
 #include <utility>

@@ -2,11 +2,9 @@
 
 #include "stress/simulation/workload.hpp"
 
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <ostream>
-#include <system_error>
 #include <utility>
 
 namespace kunci::test {

@@ -11,8 +11,6 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
-#include <cstddef>
-#include <limits>
 #include <optional>
 #include <stdexcept>
 #include <string>

@@ -8,7 +8,6 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
-#include <list>
 #include <string>
 #include <string_view>
 #include <utility>

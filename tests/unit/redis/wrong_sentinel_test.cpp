@@ -8,10 +8,8 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <optional>
 #include <random>
 #include <string>
-#include <vector>
 
 namespace kunci::detail::sentinel {
 namespace {

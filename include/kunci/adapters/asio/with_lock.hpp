@@ -8,7 +8,6 @@
 
 #include <exception>
 #include <memory>
-#include <optional>
 #include <system_error>
 #include <tuple>
 #include <type_traits>

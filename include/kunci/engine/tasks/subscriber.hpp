@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/connection/command.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/random_bytes.hpp>

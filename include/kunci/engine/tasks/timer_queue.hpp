@@ -7,7 +7,6 @@
 #include <kunci/time.hpp>
 
 #include <cstddef>
-#include <cstdint>
 #include <memory>
 #include <mutex>
 #include <optional>

@@ -3,10 +3,8 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
-#include <kunci/connection/recall.hpp>
 #include <kunci/engine/protocol/node/late_replies.hpp>
 #include <kunci/testing/simulation/chance.hpp>
-#include <kunci/testing/simulation/simulated_clock.hpp>
 #include <kunci/testing/simulation/simulated_server.hpp>
 #include <kunci/testing/simulation/threads.hpp>
 #include <kunci/testing/simulation/timeline.hpp>

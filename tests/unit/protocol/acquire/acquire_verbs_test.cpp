@@ -1,5 +1,4 @@
 // Which command asks a node for the lock.
-#include <kunci/engine/protocol/lease.hpp>
 
 #include "support/lease_script.hpp"
 

@@ -1,5 +1,4 @@
 // What the release of a Redlock costs if the acquire on its third node was not awaited.
-#include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/tokens.hpp>
 
 #include "support/lease_script.hpp"

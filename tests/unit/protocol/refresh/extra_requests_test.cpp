@@ -1,5 +1,4 @@
 // Heartbeats and early claims: the requests of a held lease between its regular refreshes.
-#include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/tenure.hpp>
 
 #include "support/lease_script.hpp"

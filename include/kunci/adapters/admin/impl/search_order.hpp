@@ -8,7 +8,6 @@
 #include <kunci/adapters/admin/impl/servers.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
-#include <kunci/connection/reply.hpp>
 #include <kunci/detail/whole_number.hpp>
 
 #include <algorithm>

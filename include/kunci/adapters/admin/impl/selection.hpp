@@ -13,7 +13,6 @@
 
 #include <chrono>
 #include <cstddef>
-#include <optional>
 #include <set>
 #include <span>
 #include <stdexcept>

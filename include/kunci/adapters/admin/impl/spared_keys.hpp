@@ -7,7 +7,6 @@
 #include <kunci/adapters/admin/impl/readings.hpp>
 #include <kunci/adapters/admin/impl/servers.hpp>
 #include <kunci/adapters/admin/impl/tenures.hpp>
-#include <kunci/adapters/admin/types.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/scripts/queue_functions.hpp>
 #include <kunci/lock_label.hpp>

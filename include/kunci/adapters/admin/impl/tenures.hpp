@@ -9,7 +9,6 @@
 #include <kunci/adapters/admin/impl/readings.hpp>
 #include <kunci/adapters/admin/impl/servers.hpp>
 #include <kunci/adapters/admin/types.hpp>
-#include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/engine/scripts/admin_scripts.hpp>

@@ -4,7 +4,6 @@
 #include <kunci/engine/protocol/acquire/fencing_claim.hpp>
 #include <kunci/engine/protocol/acquire/try_terms.hpp>
 #include <kunci/engine/protocol/node/exchange.hpp>
-#include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>

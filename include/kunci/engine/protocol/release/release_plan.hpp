@@ -90,8 +90,7 @@ class ReleasePlan {
 
   private:
     // True if the release got no definite reply, or if an acquire may still be executed after it. A release
-    // on another connection can overtake a SET that is still in transit (3 of 20 trials with a stopped
-    // server).
+    // on another connection can overtake a SET that is still in transit.
     [[nodiscard]] static bool wants_another(const LeaseNode& node) {
         return !node.exchange.is_definite() || node.key.acquire_pending();
     }

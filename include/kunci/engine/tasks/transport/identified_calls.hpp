@@ -8,7 +8,6 @@
 #include <kunci/detail/node_set.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/server_identities.hpp>
-#include <kunci/engine/tasks/transport/addresses.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 

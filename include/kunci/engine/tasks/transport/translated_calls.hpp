@@ -3,10 +3,8 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
-#include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/server_facts.hpp>
 #include <kunci/engine/protocol/node/translation.hpp>
-#include <kunci/engine/tasks/transport/addresses.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 

@@ -8,7 +8,6 @@
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/server_facts.hpp>
 #include <kunci/engine/protocol/node/translation.hpp>
-#include <kunci/engine/tasks/transport/addresses.hpp>
 #include <kunci/engine/tasks/transport/server_events.hpp>
 #include <kunci/engine/tasks/transport/settings_check.hpp>
 #include <kunci/engine/tasks/transport/translated_calls.hpp>

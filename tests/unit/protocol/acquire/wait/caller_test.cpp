@@ -14,7 +14,6 @@
 #include <limits>
 #include <set>
 #include <stdexcept>
-#include <string>
 #include <vector>
 
 namespace {
