@@ -8,6 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <vector>
 
@@ -45,10 +46,7 @@ class StandardStreamsClosed {
 
     /// Whether no descriptor has the number of a standard stream.
     [[nodiscard]] bool still_are() const {
-        for (const Stream& each : streams_) {
-            if (::fcntl(each.fd, F_GETFD) >= 0) return false;
-        }
-        return true;
+        return std::ranges::all_of(streams_, [](Stream each) { return ::fcntl(each.fd, F_GETFD) < 0; });
     }
 
   private:

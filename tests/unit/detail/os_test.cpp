@@ -19,7 +19,6 @@
 
 #include <array>
 #include <chrono>
-#include <optional>
 #include <string>
 #include <thread>
 #include <vector>
@@ -252,46 +251,47 @@ TEST(OsTcp, times_no_reply_on_a_unix_socket) {
     close_descriptor(fd);
 }
 
-TEST(OsDescriptor, leaves_closed_standard_streams_closed) {
-    const auto stay_closed = [] {
-        const test::StandardStreamsClosed streams;
-        WakeDescriptor wake;
-        const int fd = open_socket(AF_INET);
-        const bool has_worked = wake.fd() >= 0 && fd >= 0 && streams.still_are();
-        close_descriptor(fd);
-        return has_worked;
-    };
-    EXPECT_TRUE(stay_closed());
+// A check that fails while the streams are closed still fails its test, but without a message.
+class OsDescriptor : public ::testing::Test {
+  protected:
+    static int new_socket() { return ::socket(AF_INET, SOCK_STREAM, 0); }
+
+    const test::StandardStreamsClosed streams_;
+};
+
+TEST_F(OsDescriptor, leaves_closed_standard_streams_closed) {
+    WakeDescriptor wake;
+    const int fd = open_socket(AF_INET);
+    EXPECT_TRUE(wake.fd() >= 0 && fd >= 0 && streams_.still_are());
+    close_descriptor(fd);
 }
 
-TEST(OsDescriptor, never_has_the_number_of_a_stream_that_another_thread_prints_to) {
-    int first_number = -1;
-    int error_of_print = 0;
-    {
-        const test::StandardStreamsClosed streams;
-        close_descriptor(open_own_descriptor([&] {
-            first_number = ::socket(AF_INET, SOCK_STREAM, 0);
-            error_of_print = ::write(STDOUT_FILENO, "!", 1) < 0 ? errno : 0;
-            return first_number;
-        }));
-    }
-    EXPECT_GE(first_number, lowest_own_descriptor);
-    EXPECT_EQ(error_of_print, EBADF);
+TEST_F(OsDescriptor, has_the_number_of_a_stream_not_even_for_a_moment) {
+    const auto open_many = [] {
+        for (int i = 0; i < 3000; ++i) {
+            close_descriptor(open_own_descriptor([] {
+                const int fd = new_socket();
+                EXPECT_GE(fd, lowest_own_descriptor);
+                EXPECT_TRUE(::write(STDOUT_FILENO, "!", 1) < 0 && errno == EBADF);
+                return fd;
+            }));
+        }
+    };
+    const std::jthread other{open_many};
+    open_many();
 }
 
-TEST(OsDescriptor, moves_away_from_a_stream_that_another_thread_had_reserved) {
-    const auto has_moved = [] {
-        const test::StandardStreamsClosed streams;
-        std::optional<StandardStreamsReserved> by_other_thread{std::in_place};
-        const int fd = open_own_descriptor([&] {
-            by_other_thread.reset();
-            return ::socket(AF_INET, SOCK_STREAM, 0);
-        });
-        const bool has_worked = closes_on_exec(fd) && streams.still_are();
-        close_descriptor(fd);
-        return has_worked;
-    };
-    EXPECT_TRUE(has_moved());
+TEST_F(OsDescriptor, gives_way_to_a_program_that_closes_or_reopens_a_stream_meanwhile) {
+    const int log = open_socket(AF_INET);
+    ::dup2(log, STDERR_FILENO);
+    const int fd = open_own_descriptor([&] {
+        ::dup2(log, STDOUT_FILENO);
+        ::close(STDERR_FILENO);
+        return new_socket();
+    });
+    EXPECT_TRUE(fd >= lowest_own_descriptor && closes_on_exec(fd));
+    EXPECT_EQ(::fcntl(STDOUT_FILENO, F_GETFD), 0);
+    for (const int each : {fd, log}) close_descriptor(each);
 }
 
 }  // namespace

@@ -5,7 +5,6 @@
 #include <kunci/client_options.hpp>
 #include <kunci/connection/async_connection.hpp>
 #include <kunci/connection/from_url.hpp>
-#include <kunci/detail/os/descriptor.hpp>
 #include <kunci/engine/asio/callback_nodes.hpp>
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/polled_nodes.hpp>
@@ -25,8 +24,6 @@ template <typename Net, EventLoopConnection C>
 [[nodiscard]] typename AsioClient<Net>::Handle make_client(const typename Net::Executor& executor,
                                                            std::vector<C> connections, bool is_quorum,
                                                            ClientOptions options) {
-    // The client's timer may be the first of its event loop, and Asio then opens the descriptors of its reactor.
-    const detail::os::StandardStreamsReserved reserved;
     std::unique_ptr<Nodes> nodes;
     if constexpr (AsyncConnection<C>) {
         nodes.reset(new CallbackNodes<C>{std::move(connections)});

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <array>
+#include <atomic>
 #include <concepts>
 #include <cstddef>
 
@@ -32,11 +33,12 @@ inline void close_descriptor(int fd) noexcept {
 inline constexpr int lowest_own_descriptor = STDERR_FILENO + 1;
 
 /// Keeps the numbers of closed standard streams taken while it lives, so that no new descriptor gets one. A write to
-/// such a stream still fails with EBADF. Preserves errno.
+/// such a stream still fails with EBADF. Preserves errno. REQUIRES: its thread has no other, and does not block meanwhile.
 class StandardStreamsReserved {
   public:
     StandardStreamsReserved() noexcept {
-        const CancellationDeferred deferred;
+        // One at a time, or each would rely on the placeholders of another, which is about to close them.
+        while (reserving_process.exchange(::getpid()) == ::getpid()) ::usleep(50);
         for (std::size_t fd = 0; fd < placeholders_.size(); ++fd) {
             const bool is_closed = ::fcntl(static_cast<int>(fd), F_GETFD) < 0;
             placeholders_[fd] = is_closed ? ::open("/dev/null", O_RDONLY | O_CLOEXEC) : -1;
@@ -47,12 +49,18 @@ class StandardStreamsReserved {
     ~StandardStreamsReserved() {
         const int error = errno;
         for (const int each : placeholders_) {
-            if (each >= 0) close_descriptor(each);
+            // Without the flag, it is a stream that the program has just opened again by dup2(2).
+            if (each >= 0 && ::fcntl(each, F_GETFD) == FD_CLOEXEC) ::close(each);
         }
+        reserving_process = 0;
         errno = error;
     }
 
   private:
+    // Not a mutex, which a forked child could inherit locked.
+    static inline constinit std::atomic<pid_t> reserving_process{0};
+
+    const CancellationDeferred deferred_;
     std::array<int, lowest_own_descriptor> placeholders_{};
 };
 
@@ -70,7 +78,7 @@ class StandardStreamsReserved {
 /// Returns the descriptor that `open` makes, or its -1 and errno. The number is never that of a standard stream.
 ///
 /// To move it afterwards is not enough: if another thread prints in that instant, an unconnected socket raises SIGPIPE.
-/// Nor is the reservation: the number may be taken only by that of another thread, which is about to end.
+/// Nor is the reservation: another thread may free a number after it.
 template <std::invocable Open>
 [[nodiscard]] int open_own_descriptor(const Open& open) {
     const StandardStreamsReserved reserved;

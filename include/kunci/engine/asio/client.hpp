@@ -3,6 +3,7 @@
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/os/descriptor.hpp>
 #include <kunci/engine/asio/context_service.hpp>
 #include <kunci/engine/asio/idle_timer.hpp>
 #include <kunci/engine/asio/nodes.hpp>
@@ -49,6 +50,10 @@ class AsioClient final : public Host,
     [[nodiscard]] static Handle make(const Executor& executor, std::unique_ptr<Nodes> nodes, bool is_quorum,
                                      ClientOptions options) {
         if (!executor) throw std::invalid_argument("kunci: a lock client needs an executor");
+        {
+            const os::StandardStreamsReserved reserved;
+            const typename Net::Timer first{executor};  // makes Asio open the descriptors of its reactor
+        }
         auto engine = make_async_engine(*nodes, is_quorum, SystemClock::instance(), std::move(options));
         std::shared_ptr<AsioClient> client{new AsioClient{executor, std::move(nodes), std::move(engine)},
                                            destroy};

@@ -68,8 +68,7 @@ struct TlsFiles {
     std::string contents;
     if (path.empty()) return contents;
     // Socket closes any descriptor.
-    const Socket file{
-        os::open_own_descriptor([&] { return ::open(path.c_str(), O_RDONLY | O_CLOEXEC | flags); })};
+    const Socket file{os::above_standard_streams(::open(path.c_str(), O_RDONLY | O_CLOEXEC | flags))};
     if (file.fd() < 0) refuse_tls_option(option, path, error_text(errno));
     std::array<char, 4096> buffer;  // NOLINT: filled by read()
     while (true) {
