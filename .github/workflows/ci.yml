@@ -42,7 +42,7 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v7
         with:
-          fetch-depth: 0 # the campaign builds earlier releases from the history
+          fetch-depth: 0 # the tests build the last release from the history
       - uses: mamba-org/setup-micromamba@v3 # for actionlint, Boost, and other servers and compilers
         with:
           init-shell: none

@@ -72,8 +72,8 @@ struct ListOptions {
     TimeSpan time_limit = TimeSpan::max();
     /// If true, a server that fails is skipped even if its locks are then missing. See `LockPage::is_partial`.
     bool allow_partial = false;
-    /// If true, no lock is read: each `LockStatus` has only its `key`. That is much faster, but it also lists keys that
-    /// are no held lock.
+    /// If true, each `LockStatus` has only its `key`. That is much faster, since only keys whose names end in a time are
+    /// read. But it also lists keys that are no held lock.
     bool names_only = false;
 };
 
