@@ -167,7 +167,7 @@ TEST_F(AdminBreak, selects_by_each_condition_and_spares_what_is_no_lock) {
     EXPECT_EQ(keys_of(admin_.select({.label_prefix = "next"}).locks), Keys{});
     const SelectedLocks all = admin_.select({.everything = true});
     EXPECT_EQ(keys_of(all.locks), (Keys{"a:1", "a:2", "a:room@2027-01-02T10:00:00Z", "a:turn", "b:1"}));
-    EXPECT_EQ(keys_of(all.spared), (Keys{"a:foreign", "a:hash", "a:job@2027-01-02T10:00:00Z"}));
+    EXPECT_EQ(keys_of(all.spared), (Keys{"a:foreign", "a:hash"}));
     const SelectedLocks named = admin_.select({.names = {"b:1", "free", "a:2", "b:1"}, .label = "web-1"});
     EXPECT_EQ(keys_of(named.locks), Keys{"b:1"});
     EXPECT_EQ(keys_of(named.spared), (Keys{"a:2", "free"}));
