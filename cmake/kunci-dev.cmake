@@ -191,6 +191,7 @@ endfunction()
 function(kunci_add_test name)
     cmake_parse_arguments(PARSE_ARGV 1 arg "REDIS" "LABEL" "COMMAND")
     kunci_check_arguments(LABEL COMMAND)
+    set(with_redis "")  # a function inherits the variables of its caller
     if(arg_REDIS)
         set(with_redis bash "${PROJECT_SOURCE_DIR}/tests/support/scripts/with-redis.sh")
     endif()
