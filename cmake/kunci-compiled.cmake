@@ -10,7 +10,8 @@ endif()
 
 function(kunci_add_engine target)
     add_library(${target} STATIC EXCLUDE_FROM_ALL "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/kunci.cpp")
-    set_target_properties(${target} PROPERTIES POSITION_INDEPENDENT_CODE ON)  # a shared library may link it
+    # A shared library may link it. A scan for modules would need clang-scan-deps, and find none.
+    set_target_properties(${target} PROPERTIES POSITION_INDEPENDENT_CODE ON CXX_SCAN_FOR_MODULES OFF)
     target_compile_definitions(${target} PUBLIC KUNCI_COMPILED)
     target_link_libraries(${target} PUBLIC kunci::kunci)
     # The Redis client has a source of its own, so that two cores can share the work. A third would add more than it saves.

@@ -53,13 +53,7 @@ endif()
 # g++ is not asked for warnings on instrumented code: what its optimiser then makes of the standard library looks suspicious to it.
 if(NOT KUNCI_SANITIZE OR CMAKE_CXX_COMPILER_ID MATCHES "Clang")
     target_compile_options(kunci_dev_settings INTERFACE
-        -Wall -Wextra -Wpedantic -Wconversion -Wshadow $<$<CXX_COMPILER_ID:Clang>:-Wreserved-identifier>
-        # g++ 12 suspects the insides of std::string and std::variant where it inlines much (GCC bug 105651).
-        $<$<CXX_COMPILER_ID:GNU>:-Wno-restrict -Wno-array-bounds -Wno-stringop-overread -Wno-stringop-overflow>)
-endif()
-if(KUNCI_SANITIZE AND CMAKE_CXX_COMPILER_ID MATCHES "Clang")  # the tests ask for the macro that g++ defines
-    string(TOUPPER "__SANITIZE_${KUNCI_SANITIZE}__" kunci_sanitizer_macro)
-    target_compile_definitions(kunci_dev_settings INTERFACE ${kunci_sanitizer_macro})
+        -Wall -Wextra -Wpedantic -Wconversion -Wshadow $<$<CXX_COMPILER_ID:Clang>:-Wreserved-identifier>)
 endif()
 target_compile_options(kunci_dev_settings INTERFACE ${kunci_sanitizers})
 target_link_options(kunci_dev_settings INTERFACE ${kunci_sanitizers})
@@ -81,12 +75,12 @@ if(KUNCI_COVERAGE)
 endif()
 
 # A sanitizer's shadow memory has no room where the kernel spreads addresses more than it expects. So its programs start
-# through setarch, unless a container forbids that. Before CMake 3.29, only an "emulator" can stand before each test.
+# through setarch, unless a container forbids that.
 if(KUNCI_SANITIZE AND NOT CMAKE_CROSSCOMPILING)
     set(kunci_setarch setarch ${CMAKE_HOST_SYSTEM_PROCESSOR} --addr-no-randomize)
     execute_process(COMMAND ${kunci_setarch} true RESULT_VARIABLE kunci_setarch_fails OUTPUT_QUIET ERROR_QUIET)
     if(NOT kunci_setarch_fails)
-        set(CMAKE_CROSSCOMPILING_EMULATOR ${kunci_setarch})
+        set(CMAKE_TEST_LAUNCHER ${kunci_setarch})
     endif()
 endif()
 
@@ -117,7 +111,8 @@ if(KUNCI_BUILD_TESTS)
 endif()
 
 # kunci_add_program(<target> <standard> [HEADER_ONLY] <source>...): a program that has kunci as a user has it, so without
-# assertions: an example or a benchmark, say. It links kunci::compiled unless HEADER_ONLY.
+# assertions: an example or a benchmark, say. It links kunci::compiled unless HEADER_ONLY. The standard is 20 for what
+# users copy, and for what is also built with the last release. Otherwise it is 23.
 function(kunci_add_program target standard)
     cmake_parse_arguments(PARSE_ARGV 2 arg "HEADER_ONLY" "" "")
     add_executable(${target} ${arg_UNPARSED_ARGUMENTS})
@@ -132,10 +127,10 @@ function(kunci_add_program target standard)
         CXX_STANDARD ${standard} CXX_STANDARD_REQUIRED ON CXX_EXTENSIONS OFF)
 endfunction()
 
-# kunci_add_test_program(<target> [HEADER_ONLY] <source>...): the same in C++20, but with assertions.
+# kunci_add_test_program(<target> [HEADER_ONLY] <source>...): the same in C++23, but with assertions.
 function(kunci_add_test_program target)
     cmake_parse_arguments(PARSE_ARGV 1 arg "HEADER_ONLY" "" "")
-    kunci_add_program(${target} 20 HEADER_ONLY ${arg_UNPARSED_ARGUMENTS})
+    kunci_add_program(${target} 23 HEADER_ONLY ${arg_UNPARSED_ARGUMENTS})
     target_compile_definitions(${target} PRIVATE KUNCI_ASSERTIONS)
     if(NOT arg_HEADER_ONLY)
         target_link_libraries(${target} PRIVATE kunci_compiled_with_assertions)
@@ -157,16 +152,9 @@ function(kunci_add_launcher target variable)
 endfunction()
 
 # kunci_needs(<target> <macro> <other target> [<suffix of its launcher>]): the program starts or loads the other one, which
-# it finds by built_file(<macro>). Where it can be, the macro is a relative path, so that ccache hits in another clone.
+# it finds by built_file(<macro>). The macro is a relative path, so that ccache hits in another clone.
 function(kunci_needs target macro other)
-    get_target_property(is_imported ${other} IMPORTED)
-    if(is_imported OR CMAKE_CONFIGURATION_TYPES OR CMAKE_RUNTIME_OUTPUT_DIRECTORY OR CMAKE_LIBRARY_OUTPUT_DIRECTORY)
-        set(file "$<TARGET_FILE:${other}>")
-    else()  # each lies in the build folder of its CMakeLists.txt; $<PATH:RELATIVE_PATH> needs CMake 3.24
-        get_target_property(from ${target} BINARY_DIR)
-        get_target_property(to ${other} BINARY_DIR)
-        file(RELATIVE_PATH file "${from}" "${to}/$<TARGET_FILE_NAME:${other}>")
-    endif()
+    set(file "$<PATH:RELATIVE_PATH,$<TARGET_FILE:${other}>,$<TARGET_FILE_DIR:${target}>>")
     target_compile_definitions(${target} PRIVATE "${macro}=\"${file}${ARGN}\"")
     add_dependencies(${target} ${other})
 endfunction()

@@ -22,6 +22,6 @@ endif()
 
 add_library(kunci_asio INTERFACE)
 target_include_directories(kunci_asio SYSTEM INTERFACE "${KUNCI_ASIO_INCLUDE_DIR}")
-# An old Asio does not know that clang 14 has coroutines.
+# An old Asio does not know that clang has coroutines.
 target_compile_definitions(kunci_asio INTERFACE
     "$<$<CXX_COMPILER_ID:Clang>:ASIO_HAS_CO_AWAIT=1;ASIO_HAS_STD_COROUTINE=1>")

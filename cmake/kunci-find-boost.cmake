@@ -16,9 +16,6 @@ endif()
 add_library(kunci_boost INTERFACE)
 target_include_directories(kunci_boost SYSTEM INTERFACE "${KUNCI_BOOST_INCLUDE_DIR}")
 target_link_libraries(kunci_boost INTERFACE OpenSSL::SSL Threads::Threads)
-# Asio does not know that clang 14 has coroutines.
-target_compile_definitions(kunci_boost INTERFACE
-    "$<$<CXX_COMPILER_ID:Clang>:BOOST_ASIO_HAS_CO_AWAIT=1;BOOST_ASIO_HAS_STD_COROUTINE=1>")
 
 # The sources of Boost.Redis, compiled once.
 file(CONFIGURE OUTPUT "${PROJECT_BINARY_DIR}/boost_redis.cpp" CONTENT "#include <boost/redis/src.hpp>\n")

@@ -36,7 +36,7 @@ add_custom_command(TARGET kunci_prebuilt POST_BUILD VERBATIM
         "-DHEADERS=${kunci_header_names}" "-DHIREDIS=${kunci_hiredis_version}" "-DTLS=${KUNCI_HAS_TLS}"
         -P "${CMAKE_CURRENT_LIST_DIR}/write-build-info.cmake")
 
-if(kunci_is_top_level)
+if(kunci_IS_TOP_LEVEL)
     set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME prebuilt)  # a Debian package of its own
 endif()
 # As a file, so that its name has no CMAKE_DEBUG_POSTFIX.

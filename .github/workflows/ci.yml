@@ -25,8 +25,7 @@ jobs:
               && '["examples/run", "tests/run --ci --gcc", "tests/run --ci --asan", "tests/run --ci --tsan",
                    "tests/run --ci --lint"]'
               || '["tests/run --gcc", "tests/run --asan", "tests/run --tsan", "tests/run --clang", "tests/run --lint",
-                   "tests/compat/matrix/run", "tests/build/compilers/run", "tests/build/oldest/run",
-                   "tests/build/systems/run"]') }}
+                   "tests/compat/matrix/run", "tests/build/compilers/run", "tests/build/systems/run"]') }}
     container:
       # The format is that of Debian 12's clang-format 14, and the lints are those of its clang-tidy 22.
       image: debian:12
@@ -43,7 +42,7 @@ jobs:
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the tests build the last release from the history
-      - uses: mamba-org/setup-micromamba@v3 # for actionlint, Boost, and other servers and compilers
+      - uses: mamba-org/setup-micromamba@v3 # for g++ 16, CMake 4.4, actionlint, Boost, and other servers and compilers
         with:
           init-shell: none
       - uses: actions/cache@v5 # compiled objects

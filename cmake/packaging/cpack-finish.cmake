@@ -1,6 +1,6 @@
 # Finishes the files that cpack has staged, just before it packs them.
 
-cmake_policy(VERSION 3.20...3.24)
+cmake_policy(VERSION 4.4)
 
 # With -n the result has no time stamp, so the same input gives the same package.
 function(kunci_gzip file)

@@ -1,6 +1,6 @@
 # What differs between the kinds of package. cpack reads this once for each kind.
 
-cmake_policy(VERSION 3.20...3.24)
+cmake_policy(VERSION 4.4)
 
 if(CPACK_GENERATOR STREQUAL "DEB")
     # Each package has its own summary, in the first line of its description.

@@ -7,7 +7,6 @@
 #include <chrono>
 #include <cstdint>
 #include <optional>
-#include <type_traits>
 
 namespace kunci {
 
@@ -41,9 +40,6 @@ struct AsyncLockOptions {
     /// character throws while you build the options, so pass a user's text through `LockLabel::fit()`.
     LockLabel label = {};
 };
-
-// g++ 12 destroys a `{...}` twice if it stands in a `co_await` expression.
-static_assert(std::is_trivially_destructible_v<AsyncLockOptions>);
 
 namespace detail {
 

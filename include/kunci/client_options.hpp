@@ -10,9 +10,6 @@
 
 namespace kunci {
 
-// As a default argument, write `ClientOptions()`. g++ 12 destroys a `{}` twice if the call is in a `co_await` expression.
-// The same holds for each struct whose members have destructors.
-
 /// The options that apply to all locks of one lock client. Set them with designated initialisers:
 /// `{.key_prefix = "app:", .label = "worker-3"}`.
 struct ClientOptions {

@@ -83,7 +83,7 @@ class LockLabel {
         for (const char each : text) bytes_[size_++] = is_control(each) ? ' ' : each;
     }
 
-    // No `std::string`, because g++ 12 destroys a `{...}` twice if it stands in a `co_await` expression.
+    // No `std::string`, so that a label can be a constant, and options are copied without an allocation.
     std::uint8_t size_ = 0;
     std::array<char, max_size> bytes_ = {};
 };

@@ -104,7 +104,6 @@ class TimeSpan {
     friend constexpr auto operator<=>(TimeSpan, TimeSpan) = default;
 
   private:
-#if __has_attribute(unavailable)
     // Makes the compiler's error point at the 30 in `.ttl = 30`. It is private because g++ would otherwise
     // let `std::is_convertible` report that a number converts.
     template <typename Number>
@@ -112,7 +111,6 @@ class TimeSpan {
     __attribute__((
         unavailable("a time needs a unit: write 30s or 500ms (using namespace std::chrono_literals)")))
     TimeSpan(Number);  // NOLINT: implicit, to be chosen
-#endif
 
     Duration value_{0};
 };

@@ -65,7 +65,7 @@ kunci_add_test(static.core_brings_no_third_party LABEL static COMMAND kunci_core
 add_library(kunci_plugin MODULE build/odr/plugin.cpp)
 target_link_libraries(kunci_plugin PRIVATE kunci::kunci kunci_dev_settings)
 set_target_properties(kunci_plugin PROPERTIES CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
-kunci_add_program(kunci_plugin_host 20 build/odr/plugin_host.cpp)
+kunci_add_program(kunci_plugin_host 23 build/odr/plugin_host.cpp)
 kunci_needs(kunci_plugin_host KUNCI_PLUGIN kunci_plugin)
 target_link_libraries(kunci_plugin_host PRIVATE ${CMAKE_DL_LIBS})
 kunci_add_test(static.a_plugin_understands_errors LABEL static COMMAND kunci_plugin_host)
@@ -73,7 +73,7 @@ kunci_add_test(static.a_plugin_understands_errors LABEL static COMMAND kunci_plu
 add_library(kunci_nesting_library SHARED build/odr/nesting_library.cpp)
 target_link_libraries(kunci_nesting_library PRIVATE kunci::kunci kunci_dev_settings)
 set_target_properties(kunci_nesting_library PROPERTIES CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
-kunci_add_program(kunci_nesting_host 20 build/odr/nesting_host.cpp)
+kunci_add_program(kunci_nesting_host 23 build/odr/nesting_host.cpp)
 target_link_libraries(kunci_nesting_host PRIVATE kunci_nesting_library)
 kunci_add_test(static.a_shared_library_nests_a_recursive_mutex LABEL static COMMAND kunci_nesting_host)
 
@@ -115,14 +115,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
         kunci_add_test(static.compilers.destructors LABEL static REDIS
             COMMAND bash "${compilers}/sanitized.sh" $<TARGET_FILE:kunci_destructors>)
     endif()
-    if(CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)  # with the others, destructors.cpp runs such a lambda
-        kunci_add_test(static.compilers.owning_lambda_is_refused LABEL static COMMAND "${CMAKE_COMMAND}"
-            "-DCOMPILE=${compile}" "-DSOURCE=${compilers}/owning_lambda.cpp"
-            -P "${PROJECT_SOURCE_DIR}/tests/build/compile_fail/check.cmake")
-    endif()
 else()
-    kunci_add_test(compile_fail.owning_lambda_is_accepted LABEL compile_fail COMMAND ${compile} -fsyntax-only -DREJECT
-        -DASIO_HAS_CO_AWAIT=1 -DASIO_HAS_STD_COROUTINE=1 "${compilers}/owning_lambda.cpp")
     kunci_add_test(compile_fail.tokens_need_no_coroutines LABEL compile_fail COMMAND ${compile} -fsyntax-only
         "${compilers}/without_coroutines.cpp")
 endif()

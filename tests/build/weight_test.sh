@@ -67,7 +67,7 @@ most_optimised_functions=1000
 if "$compiler" -std=c++20 -E -x c++ - >/dev/null 2>&1 <<'PROBE'; then
 #include <hiredis/hiredis.h>
 #include <version>
-#if defined(__clang__) || __GNUC__ != 12 || _GLIBCXX_RELEASE != 12 || defined(_GLIBCXX_ASSERTIONS)
+#if defined(__clang__) || __GNUC__ != 16 || defined(_GLIBCXX_ASSERTIONS)
 #error
 #endif
 PROBE
@@ -85,5 +85,5 @@ PROBE
     [ "$functions" -le "$most_optimised_functions" ] ||
         fail "a file that makes no client optimises more than $most_optimised_functions functions"
 else
-    echo 'hello: not counted; that needs g++ 12 with its own standard library, and hiredis'
+    echo 'hello: not counted; that needs g++ 16 and hiredis'
 fi

@@ -49,6 +49,25 @@ class Failures : public ::testing::EmptyTestEventListener {
 }  // namespace
 }  // namespace kunci::test
 
+#if defined(__SANITIZE_THREAD__) && _GLIBCXX_RELEASE >= 16
+#include <sanitizer/tsan_interface.h>
+
+#include <atomic>
+
+// std::latch, std::barrier and std::atomic::wait load the awaited value inside libstdc++.so, which is not instrumented.
+// ThreadSanitizer would miss that acquire, and now and then report a race. So the linker puts this around the wait.
+decltype(std::__detail::__wait_impl) real_wait asm(
+    "__real__ZNSt8__detail11__wait_implEPKvRNS_16__wait_args_baseE");
+decltype(real_wait) wait_and_acquire asm("__wrap__ZNSt8__detail11__wait_implEPKvRNS_16__wait_args_baseE");
+
+std::__detail::__wait_result_type wait_and_acquire(const void* address,
+                                                   std::__detail::__wait_args_base& arguments) {
+    const auto result = real_wait(address, arguments);
+    __tsan_acquire(const_cast<void*>(address));
+    return result;
+}
+#endif
+
 int main(int argc, char** argv) {
     ::testing::InitGoogleTest(&argc, argv);
     auto* const failures = new kunci::test::Failures;  // GoogleTest deletes it

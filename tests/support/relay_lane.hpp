@@ -84,8 +84,7 @@ class RelayLane {
     template <typename OnMessage>
     void read(const RelayRules& rules, RelayClock::time_point due, OnMessage on_message) {
         std::array<char, 16 * 1024> buffer;  // NOLINT: received into
-        // g++ 11 takes size() for a read of the buffer.
-        const ssize_t got = ::recv(source_, buffer.data(), sizeof buffer, MSG_DONTWAIT);
+        const ssize_t got = ::recv(source_, buffer.data(), buffer.size(), MSG_DONTWAIT);
         if (got < 0) {
             broken_ = errno != EAGAIN && errno != EINTR;
             return;

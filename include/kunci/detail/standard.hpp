@@ -1,8 +1,10 @@
 #pragma once
 
-// A program for an older standard than C++20, without exceptions, or for an unsupported system, gets one error instead
+// A program for an older compiler or standard, without exceptions, or for an unsupported system, gets one error instead
 // of hundreds. To that end, the entry headers include nothing else unless KUNCI_CAN_COMPILE is defined.
-#if __cplusplus <= 201703L
+#if defined(__GNUC__) && !defined(__clang__) && __GNUC__ < 16
+#error "kunci needs g++ 16 or later, or clang"
+#elif __cplusplus <= 201703L
 #error "kunci needs C++20: compile with -std=c++20 or later, or link the CMake target kunci::kunci"
 #elif !defined(__cpp_exceptions)
 #error "kunci needs exceptions: compile the files that include it without -fno-exceptions"

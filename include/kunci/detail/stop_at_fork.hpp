@@ -3,7 +3,6 @@
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/at_fork.hpp>
 #include <kunci/detail/os/stop_flag.hpp>
-#include <kunci/detail/stop_source.hpp>
 
 #include <stop_token>
 
@@ -29,7 +28,7 @@ class StopAtFork {
 
 /// Returns a token that is already stopped.
 [[nodiscard]] inline std::stop_token stopped_token() {
-    std::stop_source source = make_stop_source();
+    std::stop_source source;
     source.request_stop();
     return source.get_token();
 }

@@ -2,7 +2,6 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/detail/algo.hpp>
-#include <kunci/detail/os/standard_library.hpp>
 #include <kunci/detail/this_thread.hpp>
 #include <kunci/time.hpp>
 
@@ -19,8 +18,7 @@ namespace kunci::detail {
 ///
 /// `std::lock` works in rounds. In each round it waits for one mutex and tries the others. If a try fails, it
 /// backs off: it unlocks all mutexes and waits for the failed one in the next round. It never pauses between
-/// two calls, so a pause ends the sequence of rounds. That of libstdc++ 11 waits for the first mutex in each
-/// round. It earns no turn for the others that way, but it goes in circles all the same.
+/// two calls, so a pause ends the sequence of rounds.
 ///
 /// An object lives for one call on a mutex. `Tenure` is the state that a mutex keeps while it is locked.
 template <typename Tenure>
@@ -49,7 +47,6 @@ class LockRounds {
 
     /// Records that the thread is about to wait for `mutex`. This begins a round.
     void note_wait(const void* mutex) {
-        if constexpr (os::std_lock_starts_over) note_start_over(mutex);
         const bool has_backed_off = state_.failed == mutex && !holds_any();
         if (!has_backed_off) state_.waited_for.clear();
         if (!has_backed_off) state_.first = mutex;
@@ -81,10 +78,7 @@ class LockRounds {
 
     /// True if the thread has backed off for `mutex` at least `circles` times in this sequence of rounds.
     [[nodiscard]] bool goes_in_circles(const void* mutex) const {
-        const auto has_enough = [mutex](const std::vector<const void*>& back_offs) {
-            return std::count(back_offs.begin(), back_offs.end(), mutex) >= circles;
-        };
-        return has_enough(state_.waited_for) || has_enough(state_.started_over_for);
+        return std::ranges::count(state_.waited_for, mutex) >= circles;
     }
 
     /// True if a round of this sequence has begun with a wait for `mutex`.
@@ -114,18 +108,11 @@ class LockRounds {
         ThreadId thread = 0;
         TimePoint began_at;  // of the first back-off
         TimePoint ended_at;
-        std::vector<std::weak_ptr<Tenure>> taken;   // in this round
-        const void* first = nullptr;                // the mutex of the first round
-        const void* failed = nullptr;               // the mutex whose failed try ended this round
-        std::vector<const void*> waited_for;        // the mutex of each back-off
-        std::vector<const void*> started_over_for;  // the same, if the next round waited for `first` instead
+        std::vector<std::weak_ptr<Tenure>> taken;  // in this round
+        const void* first = nullptr;               // the mutex of the first round
+        const void* failed = nullptr;              // the mutex whose failed try ended this round
+        std::vector<const void*> waited_for;       // the mutex of each back-off
     };
-
-    void note_start_over(const void* mutex) {
-        const bool starts_over = state_.failed != nullptr && mutex == state_.first && !holds_any();
-        if (!starts_over) state_.started_over_for.clear();
-        if (starts_over && !goes_in_circles(state_.failed)) state_.started_over_for.push_back(state_.failed);
-    }
 
     [[nodiscard]] bool holds_any() const noexcept {
         return std::ranges::any_of(state_.taken,

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/detail/stop_at_fork.hpp>
-#include <kunci/detail/stop_source.hpp>
 
 #include <optional>
 #include <stop_token>
@@ -29,7 +28,7 @@ class WorkStop {
         std::stop_source& source;
     };
 
-    std::stop_source source_ = make_stop_source();
+    std::stop_source source_;
     const StopAtFork in_children_{source_};
     const std::stop_callback<Stop> on_loss_;
     const std::stop_callback<Stop> on_cancel_;

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# one_error_test.sh COMPILER INCLUDE: before C++20, without exceptions and on an unsupported system, the headers that
-# users start from give one error, which says what is needed.
+# one_error_test.sh COMPILER INCLUDE: with an old compiler, before C++20, without exceptions and on an unsupported
+# system, the headers that users start from give one error, which says what is needed.
 set -euo pipefail
 compiler=$1 include=$2
 headers=(locks.hpp kunci.hpp hiredis.hpp testing.hpp src.hpp asio.hpp boost_asio.hpp boost_redis.hpp)
@@ -28,6 +28,7 @@ all_give_one_error() { # FLAG WORDS
 
 all_give_one_error -std=c++11 -std=c++20
 all_give_one_error -std=gnu++17 -std=c++20
+all_give_one_error --include="$(dirname "${BASH_SOURCE[0]}")/as_gxx_15.hpp" 'kunci needs g++ 16'
 all_give_one_error -fno-exceptions 'kunci needs exceptions'
 all_give_one_error -U__linux__ 'only Linux (glibc or musl) and macOS'
 all_give_one_error -D__ANDROID__ 'only Linux (glibc or musl) and macOS'

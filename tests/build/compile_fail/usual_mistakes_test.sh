@@ -4,7 +4,7 @@
 set -euo pipefail
 source=$(dirname "${BASH_SOURCE[0]}")/usual_mistakes.cpp
 include=$1/kunci
-compile=("${@:2}" -DASIO_HAS_CO_AWAIT=1 -DASIO_HAS_STD_COROUTINE=1 -S -o /dev/null "$source") # g++ 11 reports some only as it generates code
+compile=("${@:2}" -DASIO_HAS_CO_AWAIT=1 -DASIO_HAS_STD_COROUTINE=1 -fsyntax-only "$source")
 export LC_ALL=C
 
 fail() {

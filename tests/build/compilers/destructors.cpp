@@ -1,7 +1,7 @@
 // Every way to await a lock destroys each object exactly once. It runs under AddressSanitizer.
 //
-// g++ 12 destroys a `{...}` or a lambda twice if it stands in a co_await expression. g++ 15 may never destroy
-// what a structured binding holds if a later co_await throws. These are the forms that kunci offers instead.
+// Compilers get this wrong. g++ 12 destroys a `{...}` or a lambda twice if it stands in a co_await expression, and
+// g++ 15 may never destroy a guard in a structured binding. That is why kunci refuses them.
 #include <kunci/hiredis.hpp>
 #include <kunci/testing/fault_plan.hpp>
 
@@ -33,12 +33,6 @@ using asio::experimental::as_tuple;
 #include <string>
 #include <system_error>
 #include <vector>
-
-#if defined(__clang__)
-#define GXX_VERSION 0
-#else
-#define GXX_VERSION __GNUC__
-#endif
 
 namespace {
 
@@ -105,11 +99,18 @@ awaitable<void> a_lambda_that_owns_nothing(Locks& locks) {
     co_await locks.with_lock(key(), {.ttl = 10min}, [&counted] { return job(counted); });
 }
 
-#if GXX_VERSION == 0 || GXX_VERSION > 12  // refused there: see owning_lambda.cpp
 awaitable<void> a_lambda_that_owns(Locks& locks) {
     co_await locks.with_lock(key(), {.ttl = 10min}, [counted = Counted{}] { return job(counted); });
 }
-#endif
+
+awaitable<void> a_list_in_braces(Locks& locks) {
+    const auto guard = co_await locks.lock_all({key(), "b"});
+}
+
+awaitable<void> a_conditional(Locks& locks) {
+    const bool is_first = Counted::made == 0;
+    const auto guard = co_await locks.lock(is_first ? key() : key() + "2", {.label = is_first ? key() : "b"});
+}
 
 awaitable<void> an_error_code(Locks& locks) {
     std::error_code error;
@@ -123,12 +124,10 @@ awaitable<void> a_binding_by_reference(Locks& locks) {
     if (!error && guard.held()) co_await interruption();
 }
 
-#if GXX_VERSION < 15  // kunci cannot refuse this one
 awaitable<void> a_binding_by_value(Locks& locks) {
     auto [error, guard] = co_await locks.lock(key(), {.ttl = 10min}, as_tuple(asio::use_awaitable));
     if (!error && guard.held()) co_await interruption();
 }
-#endif
 
 const char* url = nullptr;
 
@@ -150,6 +149,7 @@ awaitable<void> default_arguments_of_clients(Locks& /*locks*/) {
 
     const kunci::RedisLock of_url{co_await awaited(url)};
     const kunci::RedisLock with_options{co_await awaited(url), options};
+    const kunci::RedisLock in_braces{co_await awaited(url), {.min_uptime = 0s}, {.key_prefix = key()}};
     const kunci::RedisLock of_connection{HiredisConnection{co_await awaited(url)}};
     const kunci::RedisLock with_clock{HiredisConnection{co_await awaited(url)}, clock};
     const kunci::Redlock<HiredisConnection> of_urls{co_await awaited(urls)};
@@ -227,18 +227,16 @@ awaitable<void> check_all(Locks& locks) {
     co_await check(locks, "an awaitable that never runs", an_awaitable_that_never_runs);
     co_await check(locks, "a named lambda", a_named_lambda);
     co_await check(locks, "a lambda that owns nothing", a_lambda_that_owns_nothing);
-#if GXX_VERSION == 0 || GXX_VERSION > 12
     co_await check(locks, "a lambda that owns", a_lambda_that_owns);
-#endif
     co_await check(locks, "default arguments of clients", default_arguments_of_clients);
     co_await check(locks, "default arguments of blocking calls", default_arguments_of_blocking_calls);
     co_await check(locks, "default arguments of awaited calls", default_arguments_of_awaited_calls);
     co_await check(locks, "default arguments of the test kit", default_arguments_of_the_test_kit);
+    co_await check(locks, "a list in braces", a_list_in_braces);
+    co_await check(locks, "a conditional", a_conditional);
     co_await check(locks, "an error code", an_error_code);
     co_await check(locks, "a binding by reference", a_binding_by_reference);
-#if GXX_VERSION < 15
     co_await check(locks, "a binding by value", a_binding_by_value);
-#endif
 }
 
 }  // namespace

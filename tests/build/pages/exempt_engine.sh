@@ -6,7 +6,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/page.sh"
 
 copy_checkout
 echo '#warning "of a newer compiler"' | tee kunci/cmake/kunci{,-hiredis}.cpp
-printf '%s\n' 'cmake_minimum_required(VERSION 3.20)' 'project(strict CXX)' 'add_subdirectory(kunci)' >CMakeLists.txt
+printf '%s\n' 'cmake_minimum_required(VERSION 4.4)' 'project(strict CXX)' 'add_subdirectory(kunci)' >CMakeLists.txt
 cmake -B build -G Ninja -DCMAKE_CXX_FLAGS=-Werror -DCMAKE_COMPILE_WARNING_AS_ERROR=ON
 if cmake --build build --target kunci_compiled; then fail 'the warning stops nothing'; fi
 

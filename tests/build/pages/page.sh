@@ -59,7 +59,7 @@ paste_hello() {
 
 # cmake_project PAGE: writes a CMakeLists.txt for hello.cpp that ends with the page's CMake block.
 cmake_project() {
-    printf '%s\n' 'cmake_minimum_required(VERSION 3.20)' 'project(hello CXX)' 'add_executable(hello hello.cpp)' \
+    printf '%s\n' 'cmake_minimum_required(VERSION 4.4)' 'project(hello CXX)' 'add_executable(hello hello.cpp)' \
         >CMakeLists.txt
     block "$1" cmake >>CMakeLists.txt
 }

@@ -3,13 +3,6 @@
 
 downloads=$folder/downloads
 
-# write_launcher FILE WORD...: makes FILE a program that runs the words, followed by its own arguments.
-write_launcher() {
-    mkdir -p "$(dirname "$1")"
-    printf '#!/usr/bin/env bash\nexec %s"$@"\n' "$(printf '%q ' "${@:2}")" >"$1"
-    chmod +x "$1"
-}
-
 # use_zig PREFIX TARGET: makes the tools in PREFIX/bin. zig is clang with libc++, and has the C libraries of all targets.
 use_zig() {
     local zig=$downloads/zig/bin/zig tool
@@ -19,12 +12,13 @@ use_zig() {
     for tool in ar ranlib; do write_launcher "$1/bin/$tool" "$zig" "$tool"; done
 }
 
-# use_gcc PREFIX TRIPLET: the same with Debian's cross compiler, which has the glibc and libstdc++ of an Arm server.
-use_gcc() {
+# use_debians_libraries PREFIX TRIPLET: the same with the glibc and libstdc++ of Debian's cross compiler, as on an Arm
+# server. That compiler itself is too old.
+use_debians_libraries() {
     local tool
     has_command "$2-g++" || install_packages "g++-$2"
-    write_launcher "$1/bin/cc" "$2-gcc"
-    write_launcher "$1/bin/c++" "$2-g++"
+    write_launcher "$1/bin/cc" clang-22 "--target=$2"
+    write_launcher "$1/bin/c++" clang++-22 "--target=$2"
     for tool in ar ranlib; do write_launcher "$1/bin/$tool" "$2-$tool"; done
 }
 
@@ -123,7 +117,7 @@ prepare_musl() {
 
 prepare_arm() {
     use_qemu -L /usr/aarch64-linux-gnu
-    use_gcc "$1" aarch64-linux-gnu
+    use_debians_libraries "$1" aarch64-linux-gnu
     write_toolchain "$1" Linux aarch64 ''
     add_test_libraries "$1"
 }

@@ -33,7 +33,6 @@ TEST_F(AsyncHolders, are_the_same_in_each_form) {
     EXPECT_EQ(*answer.value, expected);
 }
 
-// g++ 12 destroys the members of a braced list twice there.
 TEST_F(AsyncHolders, have_a_label_that_was_made_inside_the_co_await) {
     const auto label_of_holder = [](auto& locks, std::string user) -> asio::awaitable<std::string> {
         const auto guard = co_await locks.lock("k", {.label = "is being edited by user " + user});

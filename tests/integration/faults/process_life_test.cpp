@@ -224,8 +224,8 @@ TEST(ProcessLife, signal_handlers_of_the_program_never_run_on_its_threads) {
 // ---- cancelled threads ----
 
 // The sanitizers do not know of cancelled threads: one loses sight of what they lock, the other of their stacks.
-// Other C and C++ libraries, and older ones, do not unwind them: see os/cancellation.hpp.
-#if defined(__GLIBC__) && defined(__GLIBCXX__) && _GLIBCXX_RELEASE >= 12 && !defined(__SANITIZE_THREAD__) && \
+// Other C and C++ libraries do not unwind them: see os/cancellation.hpp.
+#if defined(__GLIBC__) && defined(__GLIBCXX__) && !defined(__SANITIZE_THREAD__) && \
     !defined(__SANITIZE_ADDRESS__)
 
 /// Runs `body` on a thread that is cancelled once `ready` says so; it must unwind.

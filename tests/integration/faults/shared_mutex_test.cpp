@@ -152,9 +152,6 @@ TEST_F(SharedMutex, std_lock_copies_between_two_locks_in_both_directions) {
         threads.emplace_back(copy, "b", "a");
     }
     threads.clear();
-    // Such a std::lock only ever tries its writer. These keys remember a writer that tries, for up to a minute.
-    if (detail::os::std_lock_starts_over)
-        static_cast<void>(server_.cli({"DEL", "waiters-alive:{lock:a}", "waiters-alive:{lock:b}"}));
     EXPECT_TRUE(becomes_empty(server_));
 }
 

@@ -185,9 +185,6 @@ TEST_F(UnequalClients, one_that_waits_again_has_its_old_place) {
     EXPECT_FALSE(later[0].has_got_it()) << repeat_if_stalled(50ms);
 }
 
-// The std::lock of libstdc++ 11 only tries all mutexes but the first, so it may starve.
-// See examples/guide/building.md.
-#if !defined(_GLIBCXX_RELEASE) || _GLIBCXX_RELEASE >= 12
 TEST_F(UnequalClients, each_that_locks_two_mutexes_gets_both) {
     start_workers("a");
     start_workers("b");
@@ -213,7 +210,6 @@ TEST_F(UnequalClients, one_that_locks_three_mutexes_in_descending_order_gets_all
     });
     EXPECT_TRUE(poll_until([&] { return transfers_.front() >= 2; }, 3 * in_the_end));
 }
-#endif
 
 TEST_F(UnequalClients, new_one_that_can_wait_leaves_a_free_lock_to_the_queue) {
     for (const bool fencing : {false, true}) {

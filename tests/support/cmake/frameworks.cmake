@@ -11,15 +11,17 @@ include(Catch)
 
 set(KUNCI_REPEAT_AFTER_STALL bash "${PROJECT_SOURCE_DIR}/tests/support/scripts/repeat-after-stall.sh")
 
-# kunci_repeat_after_stall(<target>): ctest starts the program through that script. Before CMake 3.29, only an "emulator"
-# can stand before each test.
+# kunci_repeat_after_stall(<target>): ctest starts the program through that script.
 function(kunci_repeat_after_stall target)
-    set_property(TARGET ${target} PROPERTY CROSSCOMPILING_EMULATOR ${KUNCI_REPEAT_AFTER_STALL} ${CMAKE_CROSSCOMPILING_EMULATOR})
+    set_property(TARGET ${target} PROPERTY TEST_LAUNCHER ${KUNCI_REPEAT_AFTER_STALL} ${CMAKE_TEST_LAUNCHER})
 endfunction()
 
 add_library(kunci_gtest_main STATIC support/gtest_main.cpp)
 target_link_libraries(kunci_gtest_main PUBLIC GTest::gtest PRIVATE kunci_dev_settings)
-set_target_properties(kunci_gtest_main PROPERTIES CXX_STANDARD 20 CXX_STANDARD_REQUIRED ON CXX_EXTENSIONS OFF)
+set_target_properties(kunci_gtest_main PROPERTIES CXX_STANDARD 23 CXX_STANDARD_REQUIRED ON CXX_EXTENSIONS OFF)
+if(KUNCI_SANITIZE STREQUAL "thread")  # gtest_main.cpp says why
+    target_link_options(kunci_gtest_main INTERFACE LINKER:--wrap=_ZNSt8__detail11__wait_implEPKvRNS_16__wait_args_baseE)
+endif()
 
 # kunci_use_gtest(<target>)
 function(kunci_use_gtest target)
@@ -81,5 +83,7 @@ function(kunci_add_catch2 label folder)
         set_source_files_properties(support/catch_main.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
             COMPILE_OPTIONS "-O0;-fno-sanitize=all")  # only Catch2 itself is in it
     endif()
+    # Catch2 2 knows no TEST_LAUNCHER.
+    set_property(TARGET ${target} APPEND PROPERTY CROSSCOMPILING_EMULATOR ${CMAKE_TEST_LAUNCHER})
     catch_discover_tests(${target} TEST_PREFIX ${label}. PROPERTIES LABELS ${label} TIMEOUT ${KUNCI_HANG_LIMIT})
 endfunction()

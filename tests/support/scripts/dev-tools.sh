@@ -18,8 +18,7 @@ has_command() { command -v "$1" >/dev/null 2>&1; }
 
 # Each prints the packages of Debian and Ubuntu that are missing for one purpose, one a line.
 missing_build_tools() {
-    has_command c++ || echo g++
-    has_command cmake || echo cmake
+    has_command c++ || echo g++ # for the C library and the linker, even if use_build_tools needs a newer one
     has_command ninja || echo ninja-build
     has_command pkg-config || echo pkg-config
     has_header hiredis/hiredis.h || echo libhiredis-dev
@@ -75,8 +74,11 @@ missing_measuring_tools() { # of the benchmarks, which also run without
     has_command gnuplot || echo gnuplot-nox
 }
 missing_redis_py() { /usr/bin/python3 -c 'import redis' 2>/dev/null || echo python3-redis; }
-missing_npm() { has_command npm || echo npm; }
-missing_clang() { has_command clang++ || echo clang; }
+missing_clang() {
+    has_command clang++-22 || echo clang-22
+    [ -d /usr/lib/llvm-22/lib/clang/22/lib/linux ] || echo libclang-rt-22-dev # the sanitizers
+    has_command llvm-symbolizer-22 || echo llvm-22                            # puts names into their reports
+}
 missing_lint_tools() {
     has_command clang-tidy-22 || echo clang-tidy-22
     has_command clang-query || echo clang-tools
@@ -98,20 +100,11 @@ install_packages() {
         apt-get install -y -qq --no-install-recommends "$@" >/dev/null
 }
 
-# install_clang_sanitizers: their runtime, and what puts names into their reports. The packages are named by clang's version.
-install_clang_sanitizers() {
-    local version packages=()
-    version=$(clang++ -dumpversion | cut -d. -f1)
-    echo 'int main() {}' | clang++ -fsanitize=address -x c++ - -o /dev/null 2>/dev/null ||
-        packages+=("libclang-rt-$version-dev")
-    has_command llvm-symbolizer || has_command "llvm-symbolizer-$version" || packages+=("llvm-$version")
-    install_packages "${packages[@]}"
-}
-
-# require_version NAME AT_LEAST ACTUAL
-require_version() {
-    [ "$(printf '%s\n%s\n' "$2" "$3" | sort -V | head -n 1)" = "$2" ] ||
-        die "$1 $2 or newer is needed, this is $3"
+# write_launcher FILE WORD...: makes FILE a program that runs the words, followed by its own arguments.
+write_launcher() {
+    mkdir -p "$(dirname "$1")"
+    printf '#!/usr/bin/env bash\nexec %s"$@"\n' "$(printf '%q ' "${@:2}")" >"$1"
+    chmod +x "$1"
 }
 
 # use_ccache ROOT: for the builds that follow, if there is ccache. Clones share their objects, whatever their ROOT.
@@ -127,7 +120,7 @@ skipped_tests() { sed -nE 's/\x1b\[[0-9;]*m//g; s/^\t *[0-9]+ - (.*) \((Skipped|
 
 # count_tests LOG: prints how many tests failed and how many ran, by all summaries of ctest in the log.
 count_tests() {
-    sed -nE 's/\x1b\[[0-9;]*m//g; s/^[0-9]+% tests passed, ([0-9]+) tests failed out of ([0-9]+)$/\1 \2/p' "$1" |
+    sed -nE 's/\x1b\[[0-9;]*m//g; s/^[0-9]+% tests passed(, ([0-9]+) tests failed)? out of ([0-9]+)$/0\2 \3/p' "$1" |
         awk '{ failed += $1; ran += $2 } END { print failed + 0, ran + 0 }'
 }
 

@@ -66,6 +66,32 @@ get_files() {
     return 1
 }
 
+# has_version AT_LEAST COMMAND...: whether the first version that the command prints is that one, or newer.
+has_version() {
+    local version
+    version=$("${@:2}" 2>/dev/null | grep -m 1 -oE '[0-9]+(\.[0-9]+)+') && printf '%s\n' "$1" "$version" | sort -C -V
+}
+
+# use_build_tools ROOT: kunci needs g++ 16 and CMake 4.4. If the system's are older, it puts newer ones first on the PATH.
+use_build_tools() {
+    local folder=$1/build/tools gxx name
+    mkdir -p "$folder/bin"
+    if ! has_version 4.4 cmake --version; then
+        get_files "$folder/cmake" bin/cmake 'conda-forge:cmake>=4.4' ||
+            die 'install CMake 4.4 or newer, or micromamba to download it'
+        ln -sf "$folder"/cmake/bin/{cmake,ctest,cpack} "$folder/bin"
+        PATH=$folder/bin:$PATH
+    fi
+    if ! has_version 16 g++ -dumpfullversion; then
+        gxx=bin/$(uname -m)-conda-linux-gnu-g++
+        get_files "$folder/gcc" "$gxx" 'conda-forge:gxx>=16' || die 'install g++ 16 or newer, or micromamba to download it'
+        for name in c++ g++; do # with the system's C library, which hiredis and OpenSSL are built for
+            write_launcher "$folder/bin/$name" "$folder/gcc/$gxx" --sysroot=/
+        done
+        PATH=$folder/bin:$PATH
+    fi
+}
+
 # get_boost FOLDER: puts the headers of Boost 1.90, the oldest that kunci/boost_redis.hpp accepts, into FOLDER/include.
 get_boost() {
     get_files "$1" include/boost/redis/connection.hpp conda-forge:libboost-headers=1.90 \

@@ -8,7 +8,7 @@ source "$root/tests/support/scripts/dev-tools.sh"
 cd "$1"
 compgen -G 'profiles/*.profraw' >/dev/null || die "no test has run in $1, or it is not built with KUNCI_COVERAGE"
 
-llvm() { "$(clang++ "-print-prog-name=llvm-$1")" "${@:2}"; } # TOOL ARGUMENT...: in the version of the compiler
+llvm() { "llvm-$1-22" "${@:2}"; } # TOOL ARGUMENT...: in the version of the compiler
 
 llvm profdata merge profiles/*.profraw -o merged.profdata
 inputs=(examples/kunci/kunci -instr-profile=merged.profdata)

@@ -190,8 +190,7 @@ TEST(DistributedMutex, keeps_out_another_mutex_of_the_same_thread_however_often_
     ModelBench bench;
     DistributedMutex a{bench.locks, "k"};
     DistributedMutex b{bench.locks, "k"};
-    // With one try in each round, these are the very calls of a std::lock that starts over.
-    for (int i = kunci::detail::os::std_lock_starts_over ? 10 : 0; i < 20; ++i) {
+    for (int i = 0; i < 20; ++i) {
         const std::scoped_lock locked{a};
         for (int tries = 0; tries <= i / 10; ++tries) EXPECT_FALSE(b.try_lock());
     }

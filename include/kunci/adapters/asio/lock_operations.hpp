@@ -153,8 +153,6 @@ class BasicAsyncLockOperations {
     /// is an optional guard. A failure or a cancellation does not await the release of the keys that were taken.
     ///
     /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, AsyncMultiLockGuard)`.
-    ///
-    /// g++ 12 rejects a list such as `{"a", "b"}` in a `co_await` expression, so name the vector first.
     template <typename Token = Throwing>
     auto lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options = {},
                   Token&& token = {}) {
@@ -196,7 +194,6 @@ class BasicAsyncLockOperations {
         static_assert(
             !is_called,
             "kunci: a leader's work runs once for each term, so pass the function and do not call it");
-        detail::asio::reject_work_destroyed_twice<Net, detail::asio::AcquireArguments, Work>();
         options.wait_timeout = TimeSpan::max();
         if constexpr (is_called) {
             return std::forward<Work>(work);  // so that no further error follows

@@ -17,25 +17,9 @@
 
 namespace kunci::detail::asio {
 
-#if defined(__GNUC__) && !defined(__clang__) && __GNUC__ < 13
-inline constexpr bool destroys_lambdas_twice = true;  // those that stand in a `co_await` expression
-#else
-inline constexpr bool destroys_lambdas_twice = false;
-#endif
-
 /// Whether `Work` is a function, and not itself an awaitable.
 template <typename Work, typename Guard>
 inline constexpr bool makes_awaitables = std::is_invocable_v<Work&> || std::is_invocable_v<Work&, Guard&>;
-
-/// Fails to compile if the compiler would corrupt `Work`, as deduced from an argument, when the call is awaited.
-template <typename Net, typename Arguments, typename Work>
-constexpr void reject_work_destroyed_twice() {
-    static_assert(!destroys_lambdas_twice || std::is_reference_v<Work> ||
-                      std::is_trivially_destructible_v<Work> ||
-                      !makes_awaitables<Work, GuardFor<Net, Arguments>>,
-                  "kunci: this g++ destroys a lambda twice if it owns its captures and stands in a co_await "
-                  "expression; name it first, and pass the name, or std::ref(name) if it cannot be copied");
-}
 
 /// Whether the work has run, with its value if it has one.
 template <typename Value>
@@ -76,8 +60,6 @@ template <typename Net, typename Signature, typename Arguments, typename Work, t
           typename Token>
 [[nodiscard]] auto launch_scope(const typename AsioClient<Net>::Handle& client, Arguments arguments,
                                 Work&& work, Finish finish, Token&& token) {
-    reject_work_destroyed_twice<Net, Arguments,
-                                Work>();  // a completion token may make the call awaitable, too
     ScopeInitiation<Net, Arguments, std::decay_t<Work>, Finish> initiation{
         {client}, std::move(arguments), std::forward<Work>(work), std::move(finish), !sets_error_code<Token>};
     if constexpr (throws<Token> || sets_error_code<Token>) {

@@ -12,8 +12,8 @@
 // exception that must be rethrown. A `catch (...)` without `throw;` aborts the process, and so does a
 // `noexcept` function on the stack.
 //
-// musl and macOS end the thread without running its destructors, libc++ has no name for that exception, and
-// libstdc++ 11 has noexcept waits. So cancelling a thread that uses kunci needs glibc, and libstdc++ 12 or later.
+// musl and macOS end the thread without running its destructors, and libc++ has no name for that exception.
+// So cancelling a thread that uses kunci needs glibc and libstdc++.
 
 namespace kunci::detail::os {
 

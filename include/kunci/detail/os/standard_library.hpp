@@ -17,14 +17,3 @@
 #else
 #define KUNCI_STANDARD_LIBRARY libstdcxx_and_GLIBCXX_USE_CXX11_ABI_0_and_GLIBCXX_DEBUG
 #endif
-
-namespace kunci::detail::os {
-
-/// True if `std::lock` starts over with its first mutex after a failed try, and not with the one that failed.
-#if defined(_GLIBCXX_RELEASE) && _GLIBCXX_RELEASE < 12
-inline constexpr bool std_lock_starts_over = true;
-#else
-inline constexpr bool std_lock_starts_over = false;
-#endif
-
-}  // namespace kunci::detail::os

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/detail/stop_source.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_guard.hpp>
@@ -123,7 +122,7 @@ class DailyLife {
             some_time(Duration::zero(),
                       is_early ? 8 * world.shortest_latency
                                : std::clamp(options.wait_timeout.value(), Duration::zero(), world.duration));
-        const std::stop_source source = kunci::detail::make_stop_source();
+        const std::stop_source source;
         options.cancel = source.get_token();
         client_.start([this, after, stop = source]() mutable {
             client_.sleep(after);

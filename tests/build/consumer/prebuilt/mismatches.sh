@@ -62,6 +62,6 @@ check() { # 'LINKER...' COMPILER FLAG...
 
 check 'bfd gold lld' "$CXX" -O0 -ffunction-sections -fdata-sections
 check 'bfd gold' "$CXX" -O2 -flto # lld cannot read these objects
-check lld clang++ -O2 -flto
+check lld clang++-22 -O2 -flto
 
 if nm -C "$1/../libkunci.a" | grep -E 'fail_assertion|check_invariants'; then die 'libkunci.a has assertions'; fi

@@ -10,7 +10,6 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 #include <map>
 #include <tuple>
 #include <utility>
@@ -103,8 +102,7 @@ class ReleaseSchedule {
 
     Entry& insert(Leases::node_type node, const Position& position) noexcept {
         KUNCI_ASSERT(!leases_.contains(position));
-        // A precondition, but checked in each build: otherwise g++ 11 and 12 warn that `key()` may be null.
-        if (node.empty()) std::abort();
+        KUNCI_ASSERT(!node.empty());
         if (position.blocks_others) ++blocking_;
         for (NodeIndex index = 0; index < node.mapped().terms().nodes; ++index) {
             if (position.unreleased.has(index)) ++unreleased_[index];

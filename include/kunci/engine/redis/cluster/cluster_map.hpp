@@ -7,7 +7,6 @@
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/slot_owner.hpp>
 #include <kunci/detail/start_thread.hpp>
-#include <kunci/detail/stop_source.hpp>
 #include <kunci/engine/redis/cluster/layout.hpp>
 #include <kunci/engine/redis/cluster/redirect.hpp>
 #include <kunci/engine/redis/cluster/slot_table.hpp>
@@ -250,7 +249,7 @@ class ClusterMap {
         cluster::SlotTable table = table_;
         const std::vector<Place> left = table.replace(layout, SteadyClock::now());
         std::vector<Place> masters = table.masters();
-        std::stop_source for_new_masters = make_stop_source();
+        std::stop_source for_new_masters;
         installed_ = std::move(layout);
         const bool is_first = !std::exchange(table_, std::move(table)).is_known();
         for (const Place each : left) {

@@ -78,7 +78,6 @@ class MasterChoice {
                 // Without IDs, a foreign sentinel at the address of a dead one would pass for it.
                 if (!peer.is_down || !each.id.empty()) to_ask.push_back(peer);
             }
-            // At -O3, g++ 12 takes the address of a temporary `Peer{.id = ...}` for uninitialised.
             if (!each.id.empty()) known.peers.emplace_back().id = each.id;
         }
         chosen_ = std::move(known);

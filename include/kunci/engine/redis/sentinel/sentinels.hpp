@@ -2,7 +2,6 @@
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
-#include <kunci/detail/stop_source.hpp>
 #include <kunci/engine/redis/client/failover_listeners.hpp>
 #include <kunci/engine/redis/connect/master_finder.hpp>
 #include <kunci/engine/redis/net/host_names.hpp>
@@ -54,7 +53,7 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
     [[nodiscard]] std::optional<Fault> await_master(Master& master, const Limit& limit) override {
         Lock lock{mutex_};
         try {
-            // This runs at most once. The loop lets g++ 15 see that the master is not null.
+            // This runs at most once. The loop lets g++ see that the master is not null.
             while (choice_.master() == nullptr) {
                 if (std::optional<Fault> fault = await_choice(lock, limit)) return fault;
             }
@@ -183,7 +182,7 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
 
     void decide(TimePoint now) {
         // Made first, so that running out of memory cannot hide a switch.
-        std::stop_source for_new_master = make_stop_source();
+        std::stop_source for_new_master;
         if (choice_.decide(now)) {
             std::exchange(replaced_, std::move(for_new_master)).request_stop();
             must_tell_ = true;
