@@ -1,11 +1,11 @@
 #pragma once
 
 #include <kunci/detail/immortal.hpp>
+#include <kunci/detail/os/condition_variable.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <chrono>
-#include <condition_variable>
 #include <memory>
 #include <mutex>
 #include <string_view>
@@ -61,8 +61,7 @@ class Wakeup {
     /// signal, and returns true if there was one.
     bool wait_for(Duration longest) {
         std::unique_lock lock{mutex_};
-        condition_.wait_until(lock, std::chrono::steady_clock::now() + longest,
-                              [this] { return signalled_; });
+        condition_.wait_for(lock, longest, [this] { return signalled_; });
         return std::exchange(signalled_, false);
     }
 
@@ -101,7 +100,7 @@ class Wakeup {
     }
 
     mutable std::mutex mutex_;
-    std::condition_variable condition_;
+    detail::os::ConditionVariable condition_;
     bool signalled_ = false;  // guarded by mutex_
     Bed* bed_ = nullptr;      // guarded by mutex_
 };
@@ -154,7 +153,7 @@ class SystemClock final : public Clock {
     [[nodiscard]] TimePoint now() const noexcept override { return SteadyClock::now(); }
 
     void sleep_until(Wakeup& wakeup, TimePoint until) override {
-        wakeup.wait_for(std::clamp(saturating_until(now(), until), Duration::zero(), longest_sleep));
+        wakeup.wait_for(saturating_until(now(), until));
     }
 
     // A condition variable waits on a clock that stops while the machine is suspended. User space is not
@@ -173,7 +172,6 @@ class SystemClock final : public Clock {
     static SystemClock& instance() { return detail::immortal<SystemClock>(); }
 
   private:
-    static constexpr Duration longest_sleep = std::chrono::hours{24};  // avoids an overflow in wait_for()
     static constexpr Duration poll_interval = std::chrono::seconds{1};
     static constexpr Duration shortest_suspend = std::chrono::milliseconds{100};
 

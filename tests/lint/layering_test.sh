@@ -57,7 +57,6 @@ refuses engine/threads/pump.hpp 'static constexpr std::size_t most = 512;' 'tune
 refuses engine/threads/pump.hpp 'sleep(std::chrono::seconds{1});' 'tunes behaviour'
 refuses connection/reply.hpp '#include <kunci/engine/protocol/lease.hpp>' 'must not include kunci/engine/protocol/lease.hpp'
 refuses connection/reply.hpp '#include <hiredis/hiredis.h>' 'only adapters may include it'
-refuses time.hpp '#include <condition_variable>' '<condition_variable> does not belong'
 refuses time.hpp '#include <kunci/connection/reply.hpp>' 'must not include kunci/connection/reply.hpp'
 refuses distributed_lock.hpp '#include <kunci/adapters/client.hpp>' 'must not include kunci/adapters/client.hpp'
 for header in engine/redis/server.hpp engine/asio/client.hpp url/redis_url.hpp; do
@@ -74,6 +73,7 @@ refuses detail/mode.hpp '#include <kunci/time.hpp>' 'must not include kunci/time
 refuses engine/protocol/lease.hpp '#include <kunci/detail/os/wake.hpp>' 'does not belong'
 refuses engine/redis/cluster/layout.hpp '#include <kunci/clock.hpp>' 'does not belong'
 refuses engine/redis/cluster/layout.hpp '#include <thread>' '<thread> does not belong'
+refuses clock.hpp '#include <condition_variable>' 'may wait on the wall clock'
 refuses time.hpp '#ifdef __APPLE__' 'asks for __APPLE__'
 refuses time.hpp '#ifndef CLOCK_BOOTTIME' 'asks for CLOCK_BOOTTIME'
 refuses time.hpp '#  elif defined(KUNCI_TLS) && !defined(__GLIBC__)' 'asks for __GLIBC__'

@@ -1,20 +1,19 @@
 #pragma once
 
+#include <kunci/clock.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <chrono>
-#include <condition_variable>
-#include <mutex>
 #include <stop_token>
 
 namespace kunci::command {
 
 /// Waits for `time`. Returns false at once on a stop request.
 inline bool pause_for(Duration time, const std::stop_token& stop) {
-    std::mutex mutex;
-    std::unique_lock lock{mutex};
-    std::condition_variable_any{}.wait_for(lock, stop, time, [] { return false; });
+    Wakeup wakeup;
+    const std::stop_callback on_stop{stop, [&] { wakeup.signal(); }};
+    wakeup.wait_for(time);
     return !stop.stop_requested();
 }
 

@@ -4,13 +4,13 @@
 #include <kunci/detail/algo.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/is_locked.hpp>
+#include <kunci/detail/os/condition_variable.hpp>
 #include <kunci/detail/this_thread.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <atomic>
 #include <chrono>
-#include <condition_variable>
 #include <cstddef>
 #include <memory>
 #include <mutex>
@@ -141,7 +141,7 @@ class ManualClock final : public Clock {
     // A thread that destroys its own client may outlive the clock, so it shares these.
     struct Shared {
         std::mutex mutex;
-        std::condition_variable changed;
+        kunci::detail::os::ConditionVariable changed;
         std::vector<const Tracked*> threads;  // guarded by mutex
     };
     struct Tracked {
@@ -169,8 +169,6 @@ class ManualClock final : public Clock {
     // the same result on every machine.
     static constexpr Duration start = std::chrono::hours{100'000};
     static constexpr std::chrono::seconds usual_patience{10};
-    static constexpr Duration longest_wait =
-        std::chrono::hours{24};  // keeps now() + patience from overflowing
 
     [[nodiscard]] TimePoint after(TimeSpan span) const {
         if (span < TimeSpan{}) throw std::invalid_argument("kunci: a manual clock cannot go backwards");
@@ -179,8 +177,7 @@ class ManualClock final : public Clock {
 
     template <typename Predicate>
     [[nodiscard]] bool await(std::unique_lock<std::mutex>& lock, TimeSpan patience, Predicate is_done) const {
-        const auto until = std::chrono::steady_clock::now() + std::min<Duration>(patience, longest_wait);
-        return shared_->changed.wait_until(lock, until, is_done);
+        return shared_->changed.wait_for(lock, patience.value(), is_done);
     }
 
     // A thread that wakes or starts another does so before it sleeps or ends. So no work is overlooked.

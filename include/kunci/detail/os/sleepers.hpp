@@ -2,13 +2,13 @@
 
 #include <kunci/detail/immortal.hpp>
 #include <kunci/detail/os/cancellation.hpp>
+#include <kunci/detail/os/condition_variable.hpp>
 
 #include <pthread.h>
 
 #include <array>
 #include <atomic>
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
 #include <memory>
 #include <mutex>
@@ -33,7 +33,7 @@ class Sleepers {
 
   private:
     std::mutex mutex_;
-    std::condition_variable woken_;
+    ConditionVariable woken_;
 };
 
 /// All sleepers of the process. A forked child starts afresh: a thread that it lacks may have held a mutex.

@@ -3,6 +3,7 @@
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/os/condition_variable.hpp>
 #include <kunci/detail/os/descriptor.hpp>
 #include <kunci/engine/asio/context_service.hpp>
 #include <kunci/engine/asio/idle_timer.hpp>
@@ -14,7 +15,6 @@
 
 #include <algorithm>
 #include <atomic>
-#include <condition_variable>
 #include <cstdint>
 #include <exception>
 #include <functional>
@@ -386,7 +386,7 @@ class AsioClient final : public Host,
     bool is_turn_posted_ = false;
     bool is_closed_ = false;
     std::thread::id notifier_;  // the thread that is calling the observer, if any
-    std::condition_variable notified_;
+    os::ConditionVariable notified_;
     AsioClient* next_left_ = nullptr;
     static inline thread_local const AsioClient* delivering = nullptr;
 };

@@ -2,12 +2,12 @@
 
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/os/cancellation.hpp>
+#include <kunci/detail/os/condition_variable.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/asio/nodes.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/time.hpp>
 
-#include <condition_variable>
 #include <exception>
 #include <mutex>
 #include <optional>
@@ -97,7 +97,7 @@ class StandIn {
 
     Nodes& nodes_;
     AsyncEngine& engine_;
-    std::condition_variable changed_;  // the engine has run
+    os::ConditionVariable changed_;  // the engine has run
     std::thread thread_;
     bool is_running_ = false;
     static inline thread_local bool is_own_thread = false;

@@ -1,8 +1,8 @@
 #pragma once
 
+#include <kunci/detail/os/condition_variable.hpp>
 #include <kunci/detail/scheduler.hpp>
 
-#include <condition_variable>
 #include <mutex>
 
 namespace kunci::detail::tasks {
@@ -28,7 +28,7 @@ class Condition {
     }
 
   private:
-    std::condition_variable variable_;
+    os::ConditionVariable variable_;
 };
 
 }  // namespace kunci::detail::tasks

@@ -5,6 +5,7 @@
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/is_locked.hpp>
 #include <kunci/detail/os/cancellation.hpp>
+#include <kunci/detail/os/condition_variable.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/start_thread.hpp>
@@ -14,7 +15,6 @@
 #include <kunci/error.hpp>
 #include <kunci/time.hpp>
 
-#include <condition_variable>
 #include <cstdint>
 #include <exception>
 #include <functional>
@@ -341,8 +341,8 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     std::weak_ptr<Dispatcher> handle_;
 
     std::mutex mutex_;
-    std::condition_variable has_work_;
-    std::condition_variable dispatched_;
+    os::ConditionVariable has_work_;
+    os::ConditionVariable dispatched_;
     std::list<Call> running_;  // guarded by mutex_, as is all below
     std::list<Call> ready_;
     std::list<Call> handed_over_;

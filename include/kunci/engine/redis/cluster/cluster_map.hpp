@@ -5,6 +5,7 @@
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/is_locked.hpp>
 #include <kunci/detail/os/cancellation.hpp>
+#include <kunci/detail/os/condition_variable.hpp>
 #include <kunci/detail/slot_owner.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/redis/cluster/layout.hpp>
@@ -23,7 +24,6 @@
 #include <kunci/time.hpp>
 
 #include <chrono>
-#include <condition_variable>
 #include <cstddef>
 #include <cstdint>
 #include <exception>
@@ -275,8 +275,8 @@ class ClusterMap {
 
     // Guards what follows. Taken after a client's mutex. Stop callbacks run with it.
     mutable std::mutex mutex_;
-    std::condition_variable wanted_;
-    std::condition_variable answered_;
+    os::ConditionVariable wanted_;
+    os::ConditionVariable answered_;
     cluster::SlotTable table_;
     cluster::TableSearch search_{
         static_cast<std::size_t>(SteadyClock::now().time_since_epoch().count() / 1000)};

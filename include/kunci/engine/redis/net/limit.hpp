@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/os/condition_variable.hpp>
 #include <kunci/time.hpp>
 
 #include <poll.h>
@@ -7,7 +8,6 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
-#include <condition_variable>
 #include <cstddef>
 #include <mutex>
 #include <span>
@@ -109,10 +109,9 @@ inline void wait_for_either(int one, int other, const Limit& limit) {
 }
 
 /// Sleeps once, until `condition` is notified or for `limit.longest_sleep()`. The caller checks the limit.
-inline void sleep_on(std::condition_variable& condition, std::unique_lock<std::mutex>& lock,
+inline void sleep_on(os::ConditionVariable& condition, std::unique_lock<std::mutex>& lock,
                      const Limit& limit) {
-    const std::chrono::milliseconds left{limit.poll_timeout(SteadyClock::now())};
-    condition.wait_until(lock, std::chrono::steady_clock::now() + left);
+    condition.wait_for(lock, std::chrono::milliseconds{limit.poll_timeout(SteadyClock::now())});
 }
 
 }  // namespace kunci::detail::redis

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/os/condition_variable.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/redis/net/endpoint.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
@@ -9,7 +10,6 @@
 
 #include <netdb.h>
 
-#include <condition_variable>
 #include <cstdint>
 #include <exception>
 #include <functional>
@@ -56,7 +56,7 @@ class SharedLookUps {
 
     struct State {
         std::mutex mutex;
-        std::condition_variable done;
+        os::ConditionVariable done;
         std::map<std::string, std::shared_ptr<Result>> in_flight;
     };
 
@@ -97,7 +97,7 @@ class LookUp {
   private:
     struct State {
         std::mutex mutex;
-        std::condition_variable done;
+        os::ConditionVariable done;
         std::optional<Addresses> result;  // guarded by mutex
     };
 

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/os/condition_variable.hpp>
 #include <kunci/engine/redis/client/failover_listeners.hpp>
 #include <kunci/engine/redis/connect/master_finder.hpp>
 #include <kunci/engine/redis/net/host_names.hpp>
@@ -17,7 +18,6 @@
 
 #include <algorithm>
 #include <array>
-#include <condition_variable>
 #include <cstddef>
 #include <exception>
 #include <memory>
@@ -216,7 +216,7 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
     FailoverListeners& listeners_;
     // Guards what follows. Taken after the client's mutex. Stop callbacks run with it, so they must not take that.
     mutable std::mutex mutex_;
-    std::condition_variable answered_;
+    os::ConditionVariable answered_;
     sentinel::MasterChoice choice_;
     std::stop_source replaced_;
     bool must_tell_ = false;
