@@ -76,6 +76,7 @@ missing_measuring_tools() { # of the benchmarks, which also run without
 missing_redis_py() { /usr/bin/python3 -c 'import redis' 2>/dev/null || echo python3-redis; }
 missing_clang() {
     has_command clang++-22 || echo clang-22
+    has_command ld.lld-22 || echo lld-22 # an older one cannot read its objects for link-time optimisation
     [ -d /usr/lib/llvm-22/lib/clang/22/lib/linux ] || echo libclang-rt-22-dev # the sanitizers
     has_command llvm-symbolizer-22 || echo llvm-22                            # puts names into their reports
 }

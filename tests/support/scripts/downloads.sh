@@ -73,23 +73,32 @@ has_version() {
 }
 
 # use_build_tools ROOT: kunci needs g++ 16 and CMake 4.4. If the system's are older, it puts newer ones first on the PATH.
+# CXX may name a g++ such as g++-16, which it takes instead.
 use_build_tools() {
-    local folder=$1/build/tools gxx name
-    mkdir -p "$folder/bin"
+    local folder=$1/build/tools program gxx name
     if ! has_version 4.4 cmake --version; then
         get_files "$folder/cmake" bin/cmake 'conda-forge:cmake>=4.4' ||
             die 'install CMake 4.4 or newer, or micromamba to download it'
-        ln -sf "$folder"/cmake/bin/{cmake,ctest,cpack} "$folder/bin"
-        PATH=$folder/bin:$PATH
+        mkdir -p "$folder/cmake/path" # its bin has further programs
+        ln -sf "$folder"/cmake/bin/{cmake,ctest,cpack} "$folder/cmake/path"
+        PATH=$folder/cmake/path:$PATH
     fi
-    if ! has_version 16 g++ -dumpfullversion; then
-        gxx=bin/$(uname -m)-conda-linux-gnu-g++
-        get_files "$folder/gcc" "$gxx" 'conda-forge:gxx>=16' || die 'install g++ 16 or newer, or micromamba to download it'
-        for name in c++ g++; do # with the system's C library, which hiredis and OpenSSL are built for
-            write_launcher "$folder/bin/$name" "$folder/gcc/$gxx" --sysroot=/
-        done
-        PATH=$folder/bin:$PATH
+    if [[ ${CXX:-} =~ (^|[/-])g\+\+-[0-9]+$ ]]; then
+        has_version 16 "$CXX" -dumpfullversion || die "CXX is $CXX, which is no g++ 16 or newer"
+        gxx=("$(command -v "$CXX")")
+    elif has_version 16 g++ -dumpfullversion; then
+        return 0
+    else
+        program=bin/$(uname -m)-conda-linux-gnu-g++
+        get_files "$folder/gcc" "$program" 'conda-forge:gxx>=16' ||
+            die 'install g++ 16 or newer, or micromamba to download it'
+        gxx=("$folder/gcc/$program" --sysroot=/) # the system's C library, which hiredis and OpenSSL are built for
     fi
+    for name in c++ g++; do
+        write_launcher "$folder/bin/$name" "${gxx[@]}"
+        touch -r "${gxx[0]}" "$folder/bin/$name" # ccache knows a compiler by its date
+    done
+    PATH=$folder/bin:$PATH
 }
 
 # get_boost FOLDER: puts the headers of Boost 1.90, the oldest that kunci/boost_redis.hpp accepts, into FOLDER/include.
