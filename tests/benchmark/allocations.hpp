@@ -20,15 +20,15 @@ void* glibc_malloc(std::size_t size) __asm__("__libc_malloc");
 void* glibc_calloc(std::size_t count, std::size_t size) __asm__("__libc_calloc");
 void* glibc_realloc(void* memory, std::size_t size) __asm__("__libc_realloc");
 
-void* malloc(std::size_t size) {
+void* malloc(std::size_t size) noexcept {
     ++kunci::benchmark::allocations;
     return glibc_malloc(size);
 }
-void* calloc(std::size_t count, std::size_t size) {
+void* calloc(std::size_t count, std::size_t size) noexcept {
     ++kunci::benchmark::allocations;
     return glibc_calloc(count, size);
 }
-void* realloc(void* memory, std::size_t size) {
+void* realloc(void* memory, std::size_t size) noexcept {
     ++kunci::benchmark::allocations;
     return glibc_realloc(memory, size);
 }

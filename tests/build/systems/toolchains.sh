@@ -56,7 +56,9 @@ add_library() {
     quietly "$build.log" cmake --build "$build" --target install
 }
 
-add_hiredis() { add_library "$1" hiredis libhiredis.a -DDISABLE_TESTS=ON -DCMAKE_BUILD_TYPE=Release; }
+add_hiredis() { # it asks for a CMake so old that ours would refuse it
+    add_library "$1" hiredis libhiredis.a -DDISABLE_TESTS=ON -DCMAKE_BUILD_TYPE=Release -DCMAKE_POLICY_VERSION_MINIMUM=3.10
+}
 add_googletest() { add_library "$1" googletest libgtest_main.a -DBUILD_GMOCK=OFF -DCMAKE_CXX_STANDARD=20; }
 
 # add_openssl PREFIX: builds it for Linux on x86-64.
