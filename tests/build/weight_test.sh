@@ -61,13 +61,12 @@ if said=$(compile forgotten engine.cpp -Wfatal-errors 2>&1); then fail 'src.hpp 
 # The time that a header-only program takes to compile follows the number of its functions.
 # Each compiler and standard library has its own number, so the bound holds for one pair. It is an alarm, a tenth above
 # the count: look for an accident when it goes off, and otherwise raise it. Do not make code less clear for it.
-most_functions=21000
+most_functions=17500
 # The optimiser also works on functions that it then throws away; factory.hpp says how they come about.
 most_optimised_functions=1000
 if "$compiler" -std=c++20 -E -x c++ - >/dev/null 2>&1 <<'PROBE'; then
 #include <hiredis/hiredis.h>
-#include <version>
-#if defined(__clang__) || __GNUC__ != 16 || defined(_GLIBCXX_ASSERTIONS)
+#if defined(__clang__) || __GNUC__ != 16
 #error
 #endif
 PROBE
