@@ -53,7 +53,9 @@ endif()
 # g++ is not asked for warnings on instrumented code: what its optimiser then makes of the standard library looks suspicious to it.
 if(NOT KUNCI_SANITIZE OR CMAKE_CXX_COMPILER_ID MATCHES "Clang")
     target_compile_options(kunci_dev_settings INTERFACE
-        -Wall -Wextra -Wpedantic -Wconversion -Wshadow $<$<CXX_COMPILER_ID:Clang>:-Wreserved-identifier>)
+        -Wall -Wextra -Wpedantic -Wconversion -Wshadow
+        # clang reports that libstdc++ 12 calls its own deprecated functions.
+        $<$<CXX_COMPILER_ID:Clang>:-Wreserved-identifier -Wno-deprecated-declarations>)
 endif()
 target_compile_options(kunci_dev_settings INTERFACE ${kunci_sanitizers})
 target_link_options(kunci_dev_settings INTERFACE ${kunci_sanitizers})
