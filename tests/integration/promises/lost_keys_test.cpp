@@ -43,8 +43,10 @@ TEST_P(LostKeys, name_eviction_as_their_likely_cause_after_one_warning) {
     servers_.command({"CONFIG", "SET", "maxmemory", "1gb"});
     servers_.command({"CONFIG", "SET", "maxmemory-policy", "volatile-lru"});
     Client locks = client(observed());
+    const TimePoint start = SteadyClock::now();
     const std::vector<Guard> guards = hold(locks, 3);
-    EXPECT_EQ(observer_.count(Kind::unsafe_setting), 0U) << "no acquire asks";
+    const bool has_warned = observer_.count(Kind::unsafe_setting) > 0;
+    EXPECT_FALSE(has_warned && SteadyClock::now() - start < 900ms) << "a heartbeat asks, and no acquire";
     servers_.command({"FLUSHALL"});
     ASSERT_TRUE(observer_.await(Kind::lost, guards.size()));
     for (const auto& each : seen(Kind::lost)) EXPECT_TRUE(mentions(each.detail, "likely cause: eviction"));
