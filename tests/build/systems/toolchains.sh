@@ -32,6 +32,7 @@ set(CMAKE_CXX_COMPILER "$1/bin/c++")
 set(CMAKE_AR "$1/bin/ar" CACHE FILEPATH "")
 set(CMAKE_RANLIB "$1/bin/ranlib" CACHE FILEPATH "")
 set(CMAKE_INSTALL_NAME_TOOL false CACHE FILEPATH "")
+set(CMAKE_LINK_DEPENDS_USE_LINKER OFF) # zig refuses --dependency-file
 set(CMAKE_EXE_LINKER_FLAGS_INIT "$4")
 set(CMAKE_CROSSCOMPILING_EMULATOR ${emulator[*]})
 set(CMAKE_FIND_ROOT_PATH "$1")
