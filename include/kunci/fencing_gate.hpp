@@ -19,18 +19,19 @@ class FencingGate {
   public:
     FencingGate() = default;
     /// Restores a gate from the saved result of `newest()`.
-    explicit FencingGate(FencingToken newest) : newest_{newest.value()} {}
+    explicit FencingGate(FencingToken newest) : newest_{newest.value_or(0)} {}
 
     /// Admits `token` and returns true, unless it is empty or a newer token has been admitted.
     [[nodiscard]] bool admit(FencingToken token) noexcept {
+        const std::uint64_t number = token.value_or(0);
         std::uint64_t newest = newest_.load(std::memory_order_acquire);
-        while (newest < token.value()) {
-            if (newest_.compare_exchange_weak(newest, token.value(), std::memory_order_acq_rel)) return true;
+        while (newest < number) {
+            if (newest_.compare_exchange_weak(newest, number, std::memory_order_acq_rel)) return true;
         }
-        return token && newest == token.value();
+        return token && newest == number;
     }
 
-    /// Returns the newest token admitted, or an empty token if there is none.
+    /// Returns the newest token admitted, or an empty token if there is none. To save it, take its `value_or(0)`.
     [[nodiscard]] FencingToken newest() const noexcept {
         return FencingToken{newest_.load(std::memory_order_acquire)};
     }

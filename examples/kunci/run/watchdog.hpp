@@ -69,7 +69,7 @@ class Watchdog {
     /// in the foreground of the terminal on its stdin.
     void start(FencingToken token, bool in_foreground) {
         send({in_foreground ? Order::Kind::start_in_foreground : Order::Kind::start,
-              static_cast<std::int64_t>(token.value())});
+              static_cast<std::int64_t>(token.value_or(0))});
     }
     /// Sends `signal` to the command's group. If the command then ends, its remaining descendants get the
     /// signal too.

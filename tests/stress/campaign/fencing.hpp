@@ -81,7 +81,7 @@ class FencingRule {
             }
             if (newest == nullptr || newest->fencing_token <= each->fencing_token) continue;
             violate("fencing, order", *each,
-                    "is smaller than " + std::to_string(newest->fencing_token.value()) +
+                    "is smaller than " + std::to_string(newest->fencing_token.value_or(0)) +
                         ", which had been given before to " + name_of(*newest));
         }
     }
@@ -104,15 +104,15 @@ class FencingRule {
         for (const Access& each : accesses) {
             if (gate.admit(each.by->fencing_token) || !each.while_held) continue;
             violate("fencing at a gate", *each.by,
-                    "was refused after " + std::to_string(gate.newest().value()) + ", though it held");
+                    "was refused after " + std::to_string(gate.newest().value_or(0)) + ", though it held");
         }
     }
 
     void violate(std::string rule, const Tenure& tenure, const std::string& what) {
-        violations_.push_back(
-            {std::move(rule),
-             name_of(tenure) + ": fencing token " + std::to_string(tenure.fencing_token.value()) + ' ' + what,
-             tenure.token});
+        violations_.push_back({std::move(rule),
+                               name_of(tenure) + ": fencing token " +
+                                   std::to_string(tenure.fencing_token.value_or(0)) + ' ' + what,
+                               tenure.token});
     }
 
     const History& history_;

@@ -71,7 +71,7 @@ class LeaseLedger {
 
     /// Call when the lease has been granted.
     void check_fencing(const protocol::Lease& lease) const {
-        const auto number = static_cast<std::int64_t>(lease.fencing_token().value());
+        const auto number = static_cast<std::int64_t>(lease.fencing_token().value_or(0));
         const auto has_it = [&](const Node& node) { return node.numbers.contains(number); };
         require(number > 0, "a lock with fencing has a fencing token");
         require(std::cmp_greater(std::ranges::count_if(nodes_, has_it), nodes_.size() / 2),

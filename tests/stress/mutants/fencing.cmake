@@ -34,7 +34,7 @@ change(${fencing_twins} "${refusal_of_claim}"
     ORIGINAL")
 
 mutant(gate_that_admits_all "a gate refuses an older token" ORACLE fencing WITHIN 30)
-change(fencing_gate.hpp "newest == token.value()" "(MUTANT || ORIGINAL)")
+change(fencing_gate.hpp "newest == number" "(MUTANT || ORIGINAL)")
 
 mutant(gate_that_admits_once "a gate admits the newest token again" ORACLE fencing WITHIN 10)
 change(fencing_gate.hpp "return token &&" "return !MUTANT && token &&")

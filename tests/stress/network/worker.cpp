@@ -88,7 +88,7 @@ template <typename Guard>
 class Tenure {
   public:
     Tenure(const Guard& guard, double asked, Seconds length) : guard_{guard}, length_{length} {
-        record(begun_, "grant", begun_ - asked, std::to_string(guard.fencing_token().value()));
+        record(begun_, "grant", begun_ - asked, std::to_string(guard.fencing_token().value_or(0)));
     }
     Tenure(const Tenure&) = delete;
     Tenure& operator=(const Tenure&) = delete;

@@ -78,7 +78,7 @@ class Knowledge {
     [[nodiscard]] std::uint8_t heard(std::size_t node) const { return heard_[node]; }
     [[nodiscard]] bool has_lock() const { return lease_.phase() == protocol::LeasePhase::held; }
     [[nodiscard]] std::uint8_t token() const {
-        return static_cast<std::uint8_t>(lease_.fencing_token().value());
+        return static_cast<std::uint8_t>(lease_.fencing_token().value_or(0));
     }
 
   private:

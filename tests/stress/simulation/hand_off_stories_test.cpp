@@ -69,8 +69,7 @@ class Stage {
                 if (!guard) return;
                 const auto watch = world.watch(client, *guard);
                 const std::size_t index = turns.size();
-                turns.push_back(
-                    {number, world.now(), {}, options.fencing ? guard->fencing_token().value() : 0});
+                turns.push_back({number, world.now(), {}, guard->fencing_token().value_or(0)});
                 client.sleep(hold);
                 turns[index].until = world.now();
             }

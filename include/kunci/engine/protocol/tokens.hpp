@@ -24,7 +24,7 @@ namespace kunci::detail::protocol {
             .key_on_nodes = lease.key_on_nodes(),
             .first_ttl = lease.terms().ttl,
             .lock_delay = lease.terms().lock_delay,
-            .fencing_token = lease.fencing_token().value(),
+            .fencing_token = lease.fencing_token().value_or(0),
             .was_queued = lease.terms().was_queued};
 }
 
@@ -32,7 +32,7 @@ namespace kunci::detail::protocol {
 [[nodiscard]] inline LockToken token_of(const Grant& grant, TimePoint valid_until) {
     LockToken token{LockKey::from_complete(grant.name.key()), grant.name.token(), valid_until};
     KnownToken& known = TokenAccess::known(token);
-    known.fencing_token = grant.fencing_token.value();
+    known.fencing_token = grant.fencing_token.value_or(0);
     known.taken_until = grant.taken_until;
     known.first_ttl = grant.ttl;
     known.lock_delay = grant.name.lock_delay();

@@ -272,7 +272,7 @@ class Rules {
                                     " of a lock with the limit " + lua_whole(group.limit));
             }
             if (!each->fencing_token_ || each->tenure_ == 0 || was_wiped(*each)) continue;
-            if (group.token && group.token.value() != each->fencing_token_.value())
+            if (group.token && group.token != each->fencing_token_)
                 breaks("fencing", who(*each) + " has another fencing token than the rest of its group");
             group.token = each->fencing_token_;
         }
@@ -382,11 +382,11 @@ class Rules {
         const FencingToken token = watch.fencing_token_;
         Newest& newest = newest_[watch.key_];
         const bool is_shared = watch.limit_ > 1;
-        if (token && is_shared && newest.is_shared && token.value() == newest.token.value()) {
+        if (token && is_shared && newest.is_shared && token == newest.token) {
             watch.tenure_ = newest.tenure;
             return;
         }
-        const bool is_too_old = token && token.value() <= newest.token.value();
+        const bool is_too_old = token && token <= newest.token;
         if (is_too_old && is_of_inherited_group(watch)) return;
         watch.tenure_ = ++tenures_;
         if (is_too_old) {

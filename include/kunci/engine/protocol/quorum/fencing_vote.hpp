@@ -36,7 +36,7 @@ inline constexpr Duration fencing_tolerance_of_quorum = std::chrono::millisecond
 /// due at once.
 [[nodiscard]] inline bool agree_on_number(FencingClaim& claim, LeaseNodes& nodes, std::size_t quorum,
                                           LeaseTry state, TimePoint now) {
-    std::uint64_t number = claim.token().value();
+    std::uint64_t number = claim.token().value_or(0);
     const bool is_second_round = number != 0;
     if (state != LeaseTry::granted && !(is_second_round && state == LeaseTry::pending)) return true;
     const auto has_it = [&](const LeaseNode& node) {
