@@ -16,9 +16,8 @@ class Counter final : public kunci::Observer {
     void on_event(const kunci::Event& event) override {
         const std::lock_guard lock{mutex_};  // called from several threads
         ++counts_[event.kind];
-        std::cout << event.key << ": " << kunci::to_string(event.kind) << '\n';
-        if (event.is_error()) std::cerr << event.error_name() << ": " << event.detail << '\n';
-        if (event.kind == kunci::Event::Kind::unsafe_setting) std::cerr << event.detail << '\n';
+        const bool is_warning = event.is_error() || event.kind == kunci::Event::Kind::unsafe_setting;
+        (is_warning ? std::cerr : std::cout) << kunci::to_string(event) << '\n';  // escapes the key
     }
     [[nodiscard]] int count(kunci::Event::Kind kind) {
         const std::lock_guard lock{mutex_};

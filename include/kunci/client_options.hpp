@@ -38,7 +38,8 @@ struct ClientOptions {
     /// to 200 bytes, and no control characters. `LockOptions::label` replaces it for one lock.
     std::string label = {};
 
-    /// Receives the events of this client's locks, unless null. It must outlive the client and its guards.
+    /// Receives the events of this client's locks. It must outlive the client and its guards. Without one, the client
+    /// writes a line to the standard error for a loss that no call reports, and for an endless wait during an outage.
     Observer* observer = nullptr;
 
     /// Whether waiters queue on the server, and a release hands the lock to the first of them. A

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/clock.hpp>
+#include <kunci/detail/loss_line.hpp>
 #include <kunci/detail/nested.hpp>
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/engine/interface/several_keys.hpp>
@@ -233,7 +234,7 @@ class LockOperations {
         options.wait_timeout = TimeSpan::max();
         while (std::optional<LockGuard> guard = lock_unless_cancelled(key, options)) {
             serve_term(*guard, options.cancel, work);
-            if (options.cancel.stop_requested() || release_and_find_lost(*guard) == nullptr) return;
+            if (options.cancel.stop_requested() || !end_term(*guard)) return;
         }
     }
 
@@ -408,7 +409,14 @@ class LockOperations {
         }
     } catch (const Error& error) {
         if (error.code() == Errc::cancelled && cancel.stop_requested()) return;
-        if (release_and_find_lost(guard) == nullptr) throw;
+        if (!end_term(guard)) throw;
+    }
+
+    /// Releases a leader's lock, and returns whether it was lost. No caller hears of that, so the loss keeps its line.
+    [[nodiscard]] static bool end_term(LockGuard& guard) {
+        if (release_and_find_lost(guard) == nullptr) return false;
+        detail::set_loss_lines(guard.tenures(), detail::LossLine::at_once);
+        return true;
     }
 
     /// Returns a `detail::WorkOutcome`. A loss is thrown if `error` is null.
@@ -420,6 +428,7 @@ class LockOperations {
                       "kunci: this coroutine would run after the release; use an AsyncDistributedLock");
         detail::WorkOutcome<Value> outcome{};
         if (!guard) return outcome;
+        detail::set_loss_lines(guard->tenures(), detail::LossLine::deferred);
         std::exception_ptr thrown;
         try {
             const detail::WorkStop stop{guard->stop_token(), options.cancel};
@@ -438,6 +447,7 @@ class LockOperations {
             if (!thrown || release_and_find_lost(*guard) == nullptr) throw;
         }
         if (detail::HeldLock* lost = release_and_find_lost(*guard)) {
+            detail::set_loss_lines(guard->tenures(), detail::LossLine::never);
             if (error == nullptr) std::rethrow_exception(detail::nest(lost->explain_loss(), thrown));
             *error = make_error_code(Errc::lease_lost);
             return detail::WorkOutcome<Value>{};

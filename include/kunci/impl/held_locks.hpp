@@ -2,6 +2,7 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/loss_line.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/engine/interface/several_keys.hpp>
@@ -23,6 +24,10 @@
 #include <vector>
 
 namespace kunci::detail {
+
+inline void set_loss_lines(std::span<const std::shared_ptr<HeldLock>> locks, LossLine when) noexcept {
+    for (const auto& each : locks) each->set_loss_line(when);
+}
 
 /// Implements a `MultiLockGuard` with the single locks of any `Engine`. See that class for the functions. Thread-safe
 /// once `acquire` has returned.
@@ -58,8 +63,10 @@ class HeldLocks {
             tenures_.resize(walk.taken());
             if (walk.batch().empty() && !acquire_alone(engine, walk, if_held, error)) return false;
             granted = walk.batch().empty() ? 1 : engine.try_batch(walk, options, tenures_);
+            set_loss_lines(tenures().subspan(walk.taken()), LossLine::never);  // the walk deals with a loss
         }
         for (const auto& each : tenures_) each->stop_at_loss(lost_);
+        set_loss_lines(tenures_, LossLine::at_once);
         is_used_ = true;
         return true;
     }

@@ -1,6 +1,7 @@
 // with_lock() runs the work under the lock, and ends when the lock is free again.
 #include "event_loop.hpp"
 #include "support/server_faults.hpp"
+#include "support/standard_error.hpp"
 
 #include <gtest/gtest.h>
 
@@ -326,6 +327,19 @@ TEST_F(WithLock, cancels_the_work_for_a_loss_after_it_has_survived_a_cancellatio
     const Job job = start(work, {.ttl = 2s, .wait_timeout = 1min});
     job.cancel();
     EXPECT_THROW(loop_.join(job), LeaseLost);
+}
+
+TEST_F(WithLock, writes_no_line_for_the_loss_that_it_throws) {
+    const CapturedErrors errors;
+    AsyncDistributedLock unobserved{loop_.executor(), server_.url(), {.operation_timeout = 10s}};
+    const auto lose = [&](bool goes_on) -> Task<> {
+        server_.command({"FLUSHALL"});
+        if (goes_on) co_await sleep_for(1h);
+    };
+    EXPECT_THROW(loop_.await(unobserved.with_lock("k", {}, lose(false))), LeaseLost);
+    EXPECT_THROW(loop_.await(unobserved.with_lock_all({"a", "b"}, {}, lose(true))), LeaseLost);
+    EXPECT_TRUE(loop_.await(unobserved.shutdown()));
+    EXPECT_EQ(errors.text(), "");
 }
 
 }  // namespace kunci::test::on_loop::scoped

@@ -19,6 +19,8 @@ namespace kunci::detail::asio {
 /// the exception, which may be about another lock that the work has taken.
 template <typename Net>
 struct EndOfTerm {
+    static constexpr bool hides_loss = true;
+
     std::tuple<std::exception_ptr, bool> operator()(ScopeResult<void> result) const {
         if (result.error == Errc::lease_lost) return {nullptr, true};
         if (result.error == Errc::cancelled && client->engine().is_shut_down()) return {nullptr, false};

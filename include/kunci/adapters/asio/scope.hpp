@@ -2,6 +2,7 @@
 
 #include <kunci/adapters/asio/guard.hpp>
 #include <kunci/adapters/asio/multi_guard.hpp>
+#include <kunci/detail/loss_line.hpp>
 #include <kunci/detail/nested.hpp>
 #include <kunci/engine/asio/call.hpp>
 #include <kunci/engine/asio/callers_executor.hpp>
@@ -87,7 +88,7 @@ template <typename Net, typename Value>
 }
 
 /// Runs `with_lock`: acquires, runs the work, and releases. `Finish` makes the handler's arguments from a
-/// `ScopeResult`. All steps run on one strand, because a cancellation signal is not thread-safe.
+/// `ScopeResult`, and has a member `hides_loss` if no caller hears of a loss. All steps run on one strand, because a cancellation signal is not thread-safe.
 ///
 /// It is no coroutine. That would have to reset its cancellation state to await the release, and the caller
 /// shares that state.
@@ -97,6 +98,7 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
     using Guard = GuardFor<Net, Arguments>;
     using Value = ValueOf<Net, Arguments, Work>;
     using CancellationType = typename Net::CancellationType;
+    static constexpr bool reports_loss = !requires { Finish::hides_loss; };
 
   public:
     Scope(Handle client, Work work, Handler handler, Finish finish)
@@ -150,6 +152,7 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
     void begin_work() {
         tenure_ = GuardAccess::tenure_of(guard_);
         if (!tenure_) return end();
+        if (reports_loss) set_loss_line(LossLine::never);
         if (is_cancelled_) return end_work(nullptr);
         on_loss_.emplace(client_->read([this](auto&) { return tenure_->stop_token_of_work(); }),
                          [cancel = canceller(false)] { cancel(CancellationType::terminal); });
@@ -157,6 +160,10 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
                       on_strand([self = this->shared_from_this()](const std::exception_ptr& thrown) {
                           self->end_work(thrown);
                       }));
+    }
+
+    void set_loss_line(LossLine when) noexcept {
+        client_->read([&](auto&) { tenure_->set_loss_line(when); });
     }
 
     void give_up_unused_hold() noexcept {
@@ -193,7 +200,9 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
 
     /// A failed release goes to the observer. The guard's destructor repeats it.
     void release() {
-        const bool was_held = GuardAccess::tenure_of(guard_) == tenure_ && guard_.held();
+        const bool has_guard = GuardAccess::tenure_of(guard_) == tenure_;
+        if (!has_guard) set_loss_line(LossLine::at_once);
+        const bool was_held = has_guard && guard_.held();
         guard_.release(Net::bind_executor(strand_, [self = this->shared_from_this(), was_held](
                                                        typename Net::ErrorCode error, bool was_ours) {
             if (was_held && !error && !was_ours) self->note_loss();
@@ -203,6 +212,7 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
 
     /// Part of the work may have run beside another holder, so its value does not count.
     void note_loss() {
+        if (!reports_loss) set_loss_line(LossLine::at_once);  // the release may have been the first to notice
         result_.value.reset();
         result_.error = make_error_code(Errc::lease_lost);
         result_.exception =

@@ -3,6 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/loss_line.hpp>
 #include <kunci/engine/interface/several_keys.hpp>
 #include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
@@ -92,6 +93,8 @@ class AsyncTenure {
     [[nodiscard]] virtual bool was_lost() = 0;
     /// Returns a `LeaseLost` that says what is known of the cause.
     [[nodiscard]] virtual LeaseLost explain_loss() = 0;
+    /// A release sets `LossLine::never` while its caller awaits the result.
+    virtual void set_loss_line(LossLine when) noexcept = 0;
 
     /// Empty, unless this is an `AsyncTenures`.
     [[nodiscard]] virtual std::span<const std::shared_ptr<AsyncTenure>> parts() const noexcept { return {}; }

@@ -3,6 +3,7 @@
 #include <kunci/clock.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/intrusive_list.hpp>
+#include <kunci/detail/loss_line.hpp>
 #include <kunci/detail/os/call_stack.hpp>
 #include <kunci/detail/this_thread.hpp>
 #include <kunci/error.hpp>
@@ -62,6 +63,8 @@ class HeldLock {
     [[nodiscard]] virtual bool was_lost() = 0;
     /// Says what is known of the cause. REQUIRES: `was_lost()`.
     [[nodiscard]] virtual LeaseLost explain_loss() = 0;
+    /// A release by the holder sets `LossLine::never`, because its result tells.
+    virtual void set_loss_line(LossLine when) noexcept = 0;
 
     [[nodiscard]] virtual bool release(std::error_code* error) = 0;
     /// Releases `locks`, which are of the same guard as this one, from the last to the first. With an `end`, it may

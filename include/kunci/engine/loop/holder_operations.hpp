@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/loss_line.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/loop/client.hpp>
 #include <kunci/engine/loop/keeper.hpp>
@@ -48,7 +49,7 @@ class GuardReleaseOperation final : public ReleaseOperation {
   public:
     GuardReleaseOperation(LoopClient& client, const Call& call, std::shared_ptr<LoopKeeper> keeper)
         : ReleaseOperation{client, call}, keeper_{std::move(keeper)}, is_last_{call == nullptr} {
-        if (is_last_) go_before_acquires();
+        is_last_ ? go_before_acquires() : keeper_->set_loss_line(LossLine::never);
         keeper_->end();
         link_to(nullptr) = this;
     }
@@ -79,6 +80,7 @@ class GuardReleaseOperation final : public ReleaseOperation {
 
     void on_cancel() noexcept override {
         is_last_ = true;
+        keeper_->set_loss_line(LossLine::at_once);
         ReleaseOperation::on_cancel();
     }
 

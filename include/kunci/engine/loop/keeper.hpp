@@ -2,6 +2,7 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/loss_line.hpp>
 #include <kunci/detail/stop_at_fork.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/loop/client.hpp>
@@ -93,6 +94,10 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
         return LeaseLost{protocol::words_of_loss(key(), find_cause_of_loss())};
     }
 
+    void set_loss_line(LossLine when) noexcept override {
+        if (!client_.is_inherited()) choose_loss_line(when);
+    }
+
     // ---- for the release and the shutdown --------------------------------------------------------------
 
     /// Afterwards the lock is not held, and no refresh starts. Reports a loss that came before.
@@ -165,7 +170,7 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
     [[nodiscard]] bool is_to_be_stopped() { return was_lost() || client_.is_shut_down(); }
 
     void queue_loss() noexcept override {
-        if (!tenure()->take_loss()) return;
+        if (!take_loss(tenure())) return;
         leave_to_holder(false);
         queue_stop();
         try {
@@ -174,6 +179,12 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
                 protocol::event_of_loss(key(), extras_->cause, client_.clock.now() - acquired_at()));
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the observer misses the event
         }
+        log_loss();
+    }
+
+    [[nodiscard]] std::string known_cause_of_loss() override {
+        queue_loss();
+        return extras_ ? extras_->cause : "";
     }
 
     [[nodiscard]] std::string find_cause_of_loss() {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/loss_line.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/interface/several_keys.hpp>
 #include <kunci/engine/loop/client.hpp>
@@ -47,6 +48,9 @@ class LoopKeepers final : public AsyncTenures {
     LeaseLost explain_loss() override {
         AsyncTenure* lost = first_lost(tenures);
         return (lost != nullptr ? *lost : *tenures[not_ours_]).explain_loss();
+    }
+    void set_loss_line(LossLine when) noexcept override {
+        for (const auto& each : tenures) each->set_loss_line(when);
     }
 
     std::span<const std::shared_ptr<AsyncTenure>> parts() const noexcept override { return tenures; }

@@ -2,6 +2,7 @@
 
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
+#include <kunci/detail/loss_line.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/interface/several_keys.hpp>
 #include <kunci/engine/interface/transport.hpp>
@@ -76,6 +77,7 @@ class LockLoop final : public AsyncEngine {
     void give_back(AsyncCall& call) noexcept override {
         if (const std::shared_ptr<AsyncTenure> tenure = std::move(call.tenure)) {
             tenure->give_up_least_hold();
+            tenure->set_loss_line(LossLine::never);
             abandon(tenure);
         } else if (call.token) {
             TokenAccess::known(*call.token).taken_until = TimePoint::min();

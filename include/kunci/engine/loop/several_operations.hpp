@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/loss_line.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/interface/several_keys.hpp>
 #include <kunci/engine/loop/client.hpp>
@@ -82,7 +83,7 @@ class AcquireAllOperation final : public Operation {
                 auto keeper = task.make_keeper<LoopKeeper>(client_);
                 LoopKeeper::start(keeper);
                 task.notify_acquired(*keeper);
-                keepers_->tenures.push_back(std::move(keeper));
+                keep(std::move(keeper));
             });
             end_batch();
             if (!go_on(granted)) return std::nullopt;
@@ -102,11 +103,16 @@ class AcquireAllOperation final : public Operation {
         for (; room_ > 0; --room_) pump_.place.note_awaiting(false);
     }
 
+    void keep(std::shared_ptr<AsyncTenure> tenure) {
+        tenure->set_loss_line(LossLine::never);  // the walk deals with a loss
+        keepers_->tenures.push_back(std::move(tenure));
+    }
+
     /// Both return true if another key is to be acquired. Otherwise they end the call.
     [[nodiscard]] bool take_result(AsyncCall& part) {
         if (!part.tenure)
             return walk_.tries_again(part.error, client_.clock.now()) || fail(part.error, part.exception);
-        keepers_->tenures.push_back(std::move(part.tenure));
+        keep(std::move(part.tenure));
         return go_on(1);
     }
     [[nodiscard]] bool go_on(std::size_t granted) {
@@ -120,6 +126,7 @@ class AcquireAllOperation final : public Operation {
             withdraw(walk_.taken());
             return true;
         }
+        keepers_->set_loss_line(LossLine::at_once);
         call().tenure = std::move(keepers_);
         end_call({});
         return false;

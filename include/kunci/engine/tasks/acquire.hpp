@@ -9,6 +9,7 @@
 #include <kunci/engine/protocol/acquire/wait/times.hpp>
 #include <kunci/engine/protocol/client/events.hpp>
 #include <kunci/engine/protocol/client/failure.hpp>
+#include <kunci/engine/protocol/client/log_lines.hpp>
 #include <kunci/engine/protocol/client/timers.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/queries/ttl_query.hpp>
@@ -156,6 +157,7 @@ class Acquire final : protocol::Caller::Owner {
         std::optional<Subscriber::Listener> listener;
         std::optional<BackgroundReleaser::Follower> follower;
         protocol::TroubleThrottle troubles;
+        protocol::OutageOfWait outage;
         std::string why_no_quorum;  // if it is not empty, even a grant does not count
         std::optional<protocol::TtlQuery> ttl_query;
         std::optional<protocol::Failure> failure;
@@ -296,11 +298,24 @@ class Acquire final : protocol::Caller::Owner {
         m.caller.go_on(now());
         const protocol::WaitReport& report = m.caller.report();
         if (report.refused() || m.caller.state() == State::granted) client_.state.note_working();
-        if (m.caller.is_over() || m.caller.is_in_step() || report.refused() || !client_.has_observer())
+        if (m.caller.is_over() || m.caller.is_in_step()) return;
+        if (client_.log.is_on() && policy_.is_unlimited())
+            log_outage(m);  // any other wait ends with an error
+        if (report.refused() || !client_.has_observer() || !m.troubles.is_news(report.verdict().code, now()))
             return;
-        if (!m.troubles.is_news(report.verdict().code, now())) return;
         const std::string words = protocol::words_of(report.verdict(), client_.address_of());
         notify_in_wait(m, protocol::event_of_trouble(key_.view(), m.caller, words, now()));
+    }
+
+    void log_outage(Machines& m) const {
+        const protocol::WaitReport& report = m.caller.report();
+        const std::optional<Duration> outage = m.outage.note(report, m.caller.attempts(), now());
+        if (!outage) return;
+        const std::string words = protocol::words_of(report.verdict(), client_.address_of());
+        client_.log.write_outage(
+            protocol::words_of_outage(key_.view(), *outage,
+                                      words.empty() ? cause_of(report.verdict().code) : words),
+            now());
     }
 
     void note_step_estimate(Machines& m) const {

@@ -2,10 +2,12 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/loss_line.hpp>
 #include <kunci/detail/node_set.hpp>
 #include <kunci/detail/small_mutex.hpp>
 #include <kunci/engine/protocol/client/events.hpp>
 #include <kunci/engine/protocol/client/failure.hpp>
+#include <kunci/engine/protocol/client/log_lines.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
@@ -75,9 +77,11 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     }
 
     /// `client`: that of the tenure. It is an argument, so that a lock without an observer pays no virtual call.
-    void notify_released(Client& client, const protocol::Result& result) const noexcept {
-        if (!result.was_ours && !result.failure) [[unlikely]]
+    void notify_released(Client& client, const protocol::Result& result) noexcept {
+        if (!result.was_ours && !result.failure) [[unlikely]] {
             note_missing_at_release(client);
+            note_gone();
+        }
         if (!client.has_observer()) return;
         const bool is_last = tenure()->take_end();
         client.notify(protocol::event_of_release(key(), result, client.clock.now() - acquired_at_, is_last));
@@ -87,6 +91,30 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     void notify_abandoned() const noexcept {
         if (!client().has_observer() || !tenure()->take_end()) return;
         client().notify(protocol::event_of_abandoning(key(), client().clock.now() - acquired_at_));
+    }
+
+    /// If the tenure is lost already, `LossLine::at_once` writes its line now.
+    void choose_loss_line(LossLine when) noexcept {
+        loss_line_.store(when, std::memory_order_release);
+        if (when == LossLine::at_once) log_loss();
+    }
+
+    /// Call when the guard goes.
+    void end_deferral() noexcept {
+        if (loss_line_.load(std::memory_order_acquire) == LossLine::deferred)
+            choose_loss_line(LossLine::at_once);
+    }
+
+    /// Writes the line of a loss, if one is due. REQUIRES: the mutex is not held.
+    void log_loss() noexcept try {
+        Client& client = this->client();
+        if (!client.log.is_on() || loss_line_.load(std::memory_order_acquire) != LossLine::at_once) return;
+        if (!was_gone() && !tenure()->was_lost()) return;
+        if (has_loss_line_.exchange(true)) return;
+        std::string cause = known_cause_of_loss();
+        if (cause.empty()) cause = protocol::words_of(plain_cause_.load());
+        client.log.write_loss(protocol::words_of_loss(key(), cause), client.clock.now());
+    } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the line is missed
     }
 
   protected:
@@ -145,6 +173,16 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
                                     client.nodes->new_server_at(), now);
     }
 
+    /// Like `Tenure::take_loss`. It keeps the cause, because a release replaces the verdict that shows it.
+    [[nodiscard]] bool take_loss(const Locked& locked) noexcept {
+        if (!locked->take_loss()) return false;
+        plain_cause_ = protocol::plain_cause_of_loss(*locked);
+        return true;
+    }
+
+    /// Whether a release has not found the key.
+    [[nodiscard]] bool was_gone() const noexcept { return was_gone_; }
+
     /// Says why the last refresh of a lost tenure has failed. Empty if it has not.
     [[nodiscard]] std::string describe_last_refresh(const Locked& locked) const {
         const protocol::Verdict* last = locked->verdict();
@@ -160,6 +198,8 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     [[nodiscard]] virtual Refresher& refresher() = 0;
     /// Has the holder told soon, if `Tenure::take_loss` says so. It runs no code of the application.
     virtual void queue_loss() noexcept = 0;
+    /// What `queue_loss` has found. It may be empty.
+    [[nodiscard]] virtual std::string known_cause_of_loss() = 0;
     /// The mutex ensures that no refresh is reported after the tenure has ended.
     virtual void report_refresh(const Locked& tenure, const protocol::Verdict& verdict, TimePoint now) = 0;
 
@@ -210,6 +250,12 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
                  .is_lacking = is_lacking}};
     }
 
+    /// The line of a loss that was known before is left to `queue_loss`, which lets the stop token go first.
+    void note_gone() noexcept {
+        was_gone_ = true;
+        if (!tenure()->was_lost()) log_loss();
+    }
+
     /// The heartbeat of this guard may have come too late to tell the others.
     [[gnu::cold]] void note_missing_at_release(Client& client) const noexcept {
         Heartbeat* heartbeat = client.loss_timer().heartbeat();
@@ -233,6 +279,10 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
 
     // This order, with the bases, gives the smallest object. There is one for each held lock.
     mutable SmallMutex mutex_;
+    std::atomic<bool> was_gone_{false};
+    std::atomic<LossLine> loss_line_{LossLine::at_once};
+    std::atomic<bool> has_loss_line_{false};
+    std::atomic<protocol::PlainCause> plain_cause_{protocol::PlainCause::missing_key};
     const TimePoint acquired_at_;
     [[no_unique_address]] mutable protocol::Tenure tenure_;
 

@@ -1,0 +1,14 @@
+#pragma once
+
+#include <cstdint>
+
+namespace kunci::detail {
+
+/// When a client without an observer writes the loss of a tenure to the standard error.
+enum class LossLine : std::uint8_t {
+    at_once,
+    deferred,  ///< A call is expected to report the loss. If none has by the end of the guard, the line comes then.
+    never,  ///< A call reports the loss, or no work has relied on the lock.
+};
+
+}  // namespace kunci::detail
