@@ -15,7 +15,7 @@ bool is_of_use(const std::string& url, const std::string& authority) {
     // "rediss://app:p%40ssword@db.example.com:6380": rediss is TLS, %40 is '@'
     kunci::RedisLock locks{url, {.tls_ca_file = authority}};  // empty: the system's CAs
     // [/managed]
-    return locks.try_lock("example:managed").has_value();
+    return locks.try_lock("example:managed").was_free();
 }
 
 }  // namespace

@@ -150,7 +150,7 @@ BareConnection connect_to(std::string url) {
 int main(int argc, char** argv) {
     kunci::DistributedLock locks{connect_to(argc > 1 ? argv[1] : "redis://127.0.0.1:6379/0")};
     auto guard = locks.try_lock("own-connection", {.ttl = 5s});
-    const bool second = locks.try_lock("own-connection").has_value();
+    const bool second = locks.try_lock("own-connection").was_free();
     const bool released = guard && guard->release();
     std::printf("locked: %d, locked twice: %d, released: %d\n", guard.has_value(), second, released);
     return guard && !second && released ? 0 : 1;

@@ -13,8 +13,8 @@ int main(int argc, char** argv) {
     auto guard =
         locks.lock(kunci::striped_key("seat", 37, 16), {.ttl = 10s});  // "seat:5", since 37 % 16 == 5
     // [/striped]
-    const bool same_stripe = locks.try_lock(kunci::striped_key("seat", 53, 16)).has_value();
-    const bool other_stripe = locks.try_lock(kunci::striped_key("seat", 38, 16)).has_value();
+    const bool same_stripe = locks.try_lock(kunci::striped_key("seat", 53, 16)).was_free();
+    const bool other_stripe = locks.try_lock(kunci::striped_key("seat", 38, 16)).was_free();
     std::printf("%s is taken; seat 53 gets in: %d, seat 38 gets in: %d\n",
                 std::string{guard.token().key()}.c_str(), same_stripe, other_stripe);
     return !same_stripe && other_stripe ? 0 : 1;

@@ -23,8 +23,6 @@ class LockOperations;
 ///     auto guard = locks.lock("report", {.ttl = 10s});
 ///     while (guard.held() && has_work()) do_some_work();
 ///
-/// Give the guard a name. In `if (locks.try_lock("report")) work();` it is gone before the work begins.
-///
 /// A guard is move-only, and a moved-from guard holds nothing. It may be moved to another thread, and may
 /// outlive its lock client. All member functions are thread-safe, except for moving and destruction.
 ///

@@ -3,6 +3,7 @@
 #include <kunci/clock.hpp>
 #include <kunci/detail/loss_line.hpp>
 #include <kunci/detail/nested.hpp>
+#include <kunci/detail/refused.hpp>
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/engine/interface/several_keys.hpp>
 #include <kunci/error.hpp>
@@ -14,7 +15,9 @@
 #include <kunci/lock_token.hpp>
 #include <kunci/multi_lock_guard.hpp>
 #include <kunci/time.hpp>
+#include <kunci/try_result.hpp>
 
+#include <chrono>
 #include <exception>
 #include <memory>
 #include <optional>
@@ -78,24 +81,23 @@ class LockOperations {
         return LockGuard{engine_->lock(key, options, IfHeld::fail, nullptr)};
     }
 
-    /// Like `lock()`, but returns `std::nullopt` if the lock is still held after the wait. Keep the result in a
-    /// variable: `if (locks.try_lock(key))` releases the lock at once.
-    [[nodiscard]] std::optional<LockGuard> try_lock(std::string_view key,
-                                                    const LockOptions& options = LockOptions()) {
+    /// Like `lock()`, but returns `std::nullopt` if the lock is still held after the wait.
+    [[nodiscard]] MaybeGuard<LockGuard> try_lock(std::string_view key,
+                                                 const LockOptions& options = LockOptions()) {
         return guard_of(engine_->lock(key, options, IfHeld::return_empty, nullptr));
     }
 
     /// Like `lock()`, but on failure sets `error` and returns `std::nullopt`. The error is `Errc::lock_held`
     /// if the lock is still held after the wait.
-    [[nodiscard]] std::optional<LockGuard> lock(std::string_view key, const LockOptions& options,
-                                                std::error_code& error) {
+    [[nodiscard]] MaybeGuard<LockGuard> lock(std::string_view key, const LockOptions& options,
+                                             std::error_code& error) {
         return guard_of(engine_->lock(key, options, IfHeld::fail, &error));
     }
 
     /// Like `try_lock()`, but on failure sets `error` and returns `std::nullopt`. A lock that is still held
     /// after the wait is not a failure: the result is `std::nullopt`, and `error` is cleared.
-    [[nodiscard]] std::optional<LockGuard> try_lock(std::string_view key, const LockOptions& options,
-                                                    std::error_code& error) {
+    [[nodiscard]] MaybeGuard<LockGuard> try_lock(std::string_view key, const LockOptions& options,
+                                                 std::error_code& error) {
         return guard_of(engine_->lock(key, options, IfHeld::return_empty, &error));
     }
 
@@ -118,7 +120,8 @@ class LockOperations {
     }
 
     /// Like `with_lock()`, but a lock that is still held after the wait is no failure. The result says whether the
-    /// work has run: it is a `bool`, or an optional of what the work returns.
+    /// work has run: it is a `bool`, or an optional of what the work returns. That is a `MaybeResult` if it could be
+    /// mistaken for the work's own verdict.
     template <typename Work>
     auto try_with_lock(std::string_view key, const LockOptions& options, Work&& work) {
         return run_locked(try_lock(key, options), options, work, nullptr);
@@ -160,23 +163,23 @@ class LockOperations {
     }
 
     /// Like `lock_all()`, but returns `std::nullopt` if one of the locks is still held after the wait.
-    [[nodiscard]] std::optional<MultiLockGuard> try_lock_all(const std::vector<std::string>& keys,
-                                                             const LockOptions& options = LockOptions()) {
+    [[nodiscard]] MaybeGuard<MultiLockGuard> try_lock_all(const std::vector<std::string>& keys,
+                                                          const LockOptions& options = LockOptions()) {
         return guard_all(keys, options, IfHeld::return_empty, nullptr);
     }
 
     /// Like `lock_all()`, but on failure sets `error` and returns `std::nullopt`. The error is `Errc::lock_held` if
     /// one of the locks is still held after the wait.
-    [[nodiscard]] std::optional<MultiLockGuard> lock_all(const std::vector<std::string>& keys,
-                                                         const LockOptions& options, std::error_code& error) {
+    [[nodiscard]] MaybeGuard<MultiLockGuard> lock_all(const std::vector<std::string>& keys,
+                                                      const LockOptions& options, std::error_code& error) {
         return guard_all(keys, options, IfHeld::fail, &error);
     }
 
     /// Like `try_lock_all()`, but on failure sets `error` and returns `std::nullopt`. A lock that is still held after
     /// the wait is not a failure: the result is `std::nullopt`, and `error` is cleared.
-    [[nodiscard]] std::optional<MultiLockGuard> try_lock_all(const std::vector<std::string>& keys,
-                                                             const LockOptions& options,
-                                                             std::error_code& error) {
+    [[nodiscard]] MaybeGuard<MultiLockGuard> try_lock_all(const std::vector<std::string>& keys,
+                                                          const LockOptions& options,
+                                                          std::error_code& error) {
         return guard_all(keys, options, IfHeld::return_empty, &error);
     }
 
@@ -352,6 +355,17 @@ class LockOperations {
     /// later client gets an equal value, as it might get an equal address. The value of a moved-from client is empty.
     [[nodiscard]] std::weak_ptr<const void> identity() const noexcept { return engine_; }
 
+    /// \private
+    template <typename Rep, typename Period>
+    KUNCI_REFUSED_TIME LockGuard lock(std::string_view, std::chrono::duration<Rep, Period>);
+    /// \private
+    template <typename Rep, typename Period>
+    KUNCI_REFUSED_TIME MaybeGuard<LockGuard> try_lock(std::string_view, std::chrono::duration<Rep, Period>);
+    /// \private
+    KUNCI_REFUSED_WORK bool with_lock(std::string_view, auto&& work);
+    /// \private
+    KUNCI_REFUSED_WORK bool try_with_lock(std::string_view, auto&& work);
+
   protected:
     /// \private
     explicit LockOperations(std::shared_ptr<detail::Engine> engine) : engine_{std::move(engine)} {}
@@ -371,19 +385,19 @@ class LockOperations {
 
     using IfHeld = detail::IfHeld;
 
-    [[nodiscard]] static std::optional<LockGuard> guard_of(std::shared_ptr<detail::HeldLock>&& held) {
+    [[nodiscard]] static MaybeGuard<LockGuard> guard_of(std::shared_ptr<detail::HeldLock>&& held) {
         if (!held) return std::nullopt;
         return LockGuard{std::move(held)};
     }
 
-    [[nodiscard]] std::optional<LockGuard> lock_if_free(std::string_view key, const LockOptions& options,
-                                                        IfHeld if_held) {
+    [[nodiscard]] MaybeGuard<LockGuard> lock_if_free(std::string_view key, const LockOptions& options,
+                                                     IfHeld if_held) {
         return guard_of(engine_->lock_if_free(key, options, if_held));
     }
 
-    [[nodiscard]] std::optional<MultiLockGuard> guard_all(const std::vector<std::string>& keys,
-                                                          const LockOptions& options, IfHeld if_held,
-                                                          std::error_code* error) {
+    [[nodiscard]] MaybeGuard<MultiLockGuard> guard_all(const std::vector<std::string>& keys,
+                                                       const LockOptions& options, IfHeld if_held,
+                                                       std::error_code* error) {
         auto locks = std::make_unique<detail::HeldLocks>(detail::SortedKeys{keys, options, *engine_},
                                                          engine_->clock());
         if (!locks->acquire(*engine_, options, if_held, error)) return std::nullopt;
@@ -421,7 +435,7 @@ class LockOperations {
 
     /// Returns a `detail::WorkOutcome`. A loss is thrown if `error` is null.
     template <typename Guard, typename Work>
-    static auto run_locked(std::optional<Guard> guard, const LockOptions& options, Work& work,
+    static auto run_locked(MaybeGuard<Guard> guard, const LockOptions& options, Work& work,
                            std::error_code* error) {
         using Value = detail::WorkValue<Work, Guard>;
         static_assert(!detail::Awaitable<Value>,
@@ -457,7 +471,8 @@ class LockOperations {
 
     template <typename Work, typename Guard>
     static auto value_of([[maybe_unused]] auto&& outcome) {
-        if constexpr (!std::is_void_v<detail::WorkValue<Work, Guard>>) return std::move(*outcome);
+        using Value = detail::WorkValue<Work, Guard>;
+        if constexpr (!std::is_void_v<Value>) return static_cast<Value&&>(*outcome);
     }
 
     /// Returns null if nothing was lost. A release that fails is left to the background.

@@ -9,6 +9,7 @@
 /// | `lock_operations.hpp`   | kunci::LockOperations   | takes, refreshes and releases locks           |
 /// | `lock_guard.hpp`        | kunci::LockGuard        | holds a lock for a scope, and reports a loss  |
 /// | `multi_lock_guard.hpp`  | kunci::MultiLockGuard   | holds several locks as one                    |
+/// | `try_result.hpp`        | kunci::MaybeGuard       | the result of a try; also kunci::MaybeResult  |
 /// | `distributed_mutex.hpp` | kunci::DistributedMutex | one lock as a standard *TimedLockable*        |
 /// | `lock_token.hpp`        | kunci::LockToken        | one tenure as a value, for manual locking     |
 /// | `lock_options.hpp`      | kunci::LockOptions      | the TTL, waiting and refreshing               |
@@ -37,5 +38,6 @@
 #include <kunci/multi_lock_guard.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
+#include <kunci/try_result.hpp>
 #include <kunci/version.hpp>
 #endif

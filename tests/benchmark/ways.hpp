@@ -30,7 +30,7 @@ class Ways {
     }
     void guard() { const auto guard = locks_.lock(key_); }
     void attempt() {
-        if (!locks_.try_lock(key_)) throw std::runtime_error("somebody else has the lock");
+        if (!locks_.try_lock(key_).was_free()) throw std::runtime_error("somebody else has the lock");
     }
 
   private:

@@ -81,7 +81,7 @@ kunci_add_test(static.weight LABEL static
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/build/weight_test.sh" "${CMAKE_CXX_COMPILER}" "${PROJECT_SOURCE_DIR}/include")
 
 file(GLOB compile_fail_tests CONFIGURE_DEPENDS RELATIVE "${CMAKE_CURRENT_SOURCE_DIR}/build/compile_fail" build/compile_fail/*.cpp)
-list(REMOVE_ITEM compile_fail_tests usual_mistakes.cpp)  # it has a script of its own, below
+list(REMOVE_ITEM compile_fail_tests usual_mistakes.cpp misleading_tests.cpp)  # each has a script of its own, below
 foreach(file IN LISTS compile_fail_tests)
     cmake_path(GET file STEM name)
     set(compile "${CMAKE_CXX_COMPILER};-std=c++20;-I${PROJECT_SOURCE_DIR}/include;-Wall;-Wextra;-Werror=unused-result")
@@ -101,6 +101,8 @@ if(NOT KUNCI_ASIO_INCLUDE_DIR IN_LIST CMAKE_CXX_IMPLICIT_INCLUDE_DIRECTORIES)
 endif()
 kunci_add_test(compile_fail.usual_mistakes LABEL compile_fail
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/build/compile_fail/usual_mistakes_test.sh" "${PROJECT_SOURCE_DIR}/include" ${compile})
+kunci_add_test(compile_fail.misleading_tests LABEL compile_fail
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/build/compile_fail/misleading_tests_test.sh" ${compile})
 kunci_add_test(compile_fail.old_boost_is_refused LABEL compile_fail
     COMMAND bash "${compilers}/old_boost_test.sh" "${CMAKE_CXX_COMPILER}" "${PROJECT_SOURCE_DIR}/include")
 # With this option, g++ refuses some constant expressions.

@@ -44,7 +44,7 @@ class Notice : public ::testing::Test {
     /// A try must be refused, and not with an error.
     void expect_refused(const LockOptions& options, TimePoint before_break) {
         std::error_code error;
-        const bool is_granted = locks_.try_lock("k", options, error).has_value();
+        const bool is_granted = locks_.try_lock("k", options, error).was_free();
         EXPECT_FALSE(is_granted && SteadyClock::now() - before_break < time_to_notice)
             << "granted during the notice";
         EXPECT_FALSE(is_granted) << repeat_if_stalled(missed_notice);

@@ -57,7 +57,7 @@ void expect_list_and_break(const std::string& urls, const std::string& name = "d
     EXPECT_TRUE(admin.break_lock(name).has_given_notice);
     EXPECT_TRUE(of_shared.get().has_given_notice);
     EXPECT_FALSE(locks->refresh(writer, 1h) || locks->refresh(reader, 1h));
-    EXPECT_TRUE(locks->try_lock(name));
+    EXPECT_TRUE(locks->try_lock(name).was_free());
 }
 
 class Admin : public ::testing::Test {

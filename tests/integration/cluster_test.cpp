@@ -69,7 +69,7 @@ void expect_bad_seeds_skipped(const Cluster& cluster) {
         const std::string url = Cluster::url_of({bad, cluster.first().port()});
         // The bad seed must not get the 3 s of a last seed. TableSearchTest has its exact time, on a model's clock.
         // In a stall, the good seed may miss its own timeout, which costs a second round.
-        EXPECT_LT(time_of([&] { EXPECT_TRUE(client(url).try_lock("seed")); }), 2s + slack)
+        EXPECT_LT(time_of([&] { EXPECT_TRUE(client(url).try_lock("seed").was_free()); }), 2s + slack)
             << repeat_if_stalled(25ms) << url;
     }
     hung.resume();
@@ -85,7 +85,7 @@ void expect_table_fetched_once_for_many_threads(const Cluster& cluster) {
     for (int i = 0; i < threads; ++i) {
         crew.emplace_back([&, i] {
             start.arrive_and_wait();
-            EXPECT_TRUE(locks.try_lock(std::to_string(i)));
+            EXPECT_TRUE(locks.try_lock(std::to_string(i)).was_free());
         });
     }
     crew.clear();
@@ -150,7 +150,8 @@ void expect_child_has_its_own_locks(const Cluster& cluster) {
     const std::vector<std::string> names = names_on_all(cluster, "forked");
     const LockGuard parents = locks.lock(names[0], lasting);
     EXPECT_TRUE(holds_in_child([&] {
-        return !locks.try_lock(names[0]) && locks.lock(names[1]).release() && locks.lock(names[2]).release();
+        return !locks.try_lock(names[0]).was_free() && locks.lock(names[1]).release() &&
+               locks.lock(names[2]).release();
     }));
     EXPECT_TRUE(has(cluster, parents));
     EXPECT_TRUE(locks.lock(names[1]).release());

@@ -42,7 +42,7 @@ Words labels_in(const LockHolders& holders) {
 std::jthread waiter_with(LockOperations& locks) {
     return std::jthread{[&locks](const std::stop_token& stop) {
         std::error_code error;
-        EXPECT_FALSE(locks.lock("k", {.wait_timeout = 1h, .cancel = stop}, error));
+        EXPECT_FALSE(locks.lock("k", {.wait_timeout = 1h, .cancel = stop}, error).was_free());
     }};
 }
 

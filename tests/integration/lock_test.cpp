@@ -139,7 +139,7 @@ TEST(LockOnRedis, is_free_again_after_the_ttl_when_its_holder_was_killed) {
     Actor holder{server.url()};
     ASSERT_EQ(holder.ask("lock k 1000 10000"), "locked");
     auto locks = client(server);
-    EXPECT_FALSE(locks.try_lock("k"));
+    EXPECT_FALSE(locks.try_lock("k").was_free());
     holder.kill();
     const auto waited =
         time_of([&] { EXPECT_TRUE(locks.lock("k", {.ttl = 1s, .wait_timeout = 10s}).held()); });

@@ -75,7 +75,7 @@ TEST(RedlockOfUrls, gives_the_options_to_each_connection) {
     const std::array<RedisServer, 3> servers;
     const std::vector<std::string> urls{servers[0].url(), servers[1].url(), servers[2].url()};
     Redlock<HiredisConnection> without{urls, {}};
-    EXPECT_TRUE(without.try_lock("job", {.wait_timeout = 10s}));
+    EXPECT_TRUE(without.try_lock("job", {.wait_timeout = 10s}).was_free());
     Redlock<HiredisConnection> locks{urls, {.min_uptime = 1h}, unhurried};
     EXPECT_EQ(thrown_by<Error>([&] { static_cast<void>(locks.lock("other")); }).code(), Errc::too_young);
     EXPECT_THROW((Redlock<HiredisConnection>{urls, {.tls_ca_file = "ca.pem"}}), std::invalid_argument);

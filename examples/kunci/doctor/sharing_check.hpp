@@ -34,7 +34,8 @@ inline void run_shared_trial(LockOperations& locks, const std::string& name) {
     constexpr std::chrono::seconds ttl{10};
     LockGuard first = locks.lock(name, {.ttl = ttl, .shared = true});
     LockGuard second = locks.lock(name, {.ttl = ttl, .limit = 2});
-    if (locks.try_lock(name, {.ttl = ttl, .shared = true}) || locks.try_lock(name, {.ttl = ttl}))
+    if (locks.try_lock(name, {.ttl = ttl, .shared = true}).was_free() ||
+        locks.try_lock(name, {.ttl = ttl}).was_free())
         throw LeaseLost{"a shared lock has let in too many holders"};
     const bool kept = locks.refresh(first.token(), ttl) && locks.holders(name).count == 2;
     if (!first.release() || !second.release() || !kept)

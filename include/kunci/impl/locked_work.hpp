@@ -2,7 +2,6 @@
 
 #include <kunci/detail/stop_at_fork.hpp>
 
-#include <optional>
 #include <stop_token>
 #include <type_traits>
 #include <utility>
@@ -69,10 +68,6 @@ auto call_work(Work& work, const std::stop_token& stop, Guard& guard) {
 
 template <typename Work, typename Guard>
 using WorkValue = decltype(call_work(std::declval<Work&>(), std::stop_token{}, std::declval<Guard&>()));
-
-/// Whether the work has run, with its value if it has one.
-template <typename Value>
-using WorkOutcome = std::conditional_t<std::is_void_v<Value>, bool, std::optional<Value>>;
 
 /// Whether `Value` stands for a coroutine that has yet to run.
 template <typename Value>

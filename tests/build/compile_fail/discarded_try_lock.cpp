@@ -7,6 +7,6 @@ bool use(kunci::LockOperations& locks) {
 #ifdef REJECT
     locks.try_lock("daily-notif");
 #else
-    return locks.try_lock("daily-notif").has_value();
+    return locks.try_lock("daily-notif").was_free();
 #endif
 }

@@ -77,6 +77,16 @@ void use(kunci::LockOperations& locks, kunci::AsyncLockOperations& async, Servic
 #elif MISTAKE == 21  // or both in this order
     service.locks->lock(
         "k", {}, [](const auto& /*error*/, auto /*guard*/) {}, std::stop_token{});
+#elif MISTAKE == 22  // say what this time is for
+    const auto guard = locks.lock("k", 2s);
+#elif MISTAKE == 23  // say what this time is for
+    static_cast<void>(async.try_lock("k", 2s));
+#elif MISTAKE == 24  // say what this time is for
+    service.locks->lock("k", 500ms, [](const auto& /*error*/, auto /*guard*/) {});
+#elif MISTAKE == 25  // the options before the work are missing
+    locks.with_lock("k", [] {});
+#elif MISTAKE == 26  // the options before the work are missing
+    static_cast<void>(async.try_with_lock("k", job));
 #else
     service.locks->lock("k", {}, [](const auto& /*error*/, auto guard) { static_cast<void>(guard.held()); });
     const kunci::DistributedLock one{url, {.tls_ca_file = "ca.pem"}, {.label = "a"}};

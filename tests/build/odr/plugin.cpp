@@ -4,7 +4,7 @@
 
 extern "C" [[gnu::visibility("default")]] bool understands_errors(kunci::LockOperations& unreachable) {
     std::error_code error;
-    if (unreachable.lock("job", {}, error) || error != kunci::Errc::unreachable) return false;
+    if (unreachable.lock("job", {}, error).was_free() || error != kunci::Errc::unreachable) return false;
     try {
         static_cast<void>(unreachable.lock("job"));
     } catch (const kunci::ConnectionError& thrown) {

@@ -12,5 +12,5 @@ using OddTicks = std::chrono::duration<std::int64_t, std::ratio<103, 1'000'000'0
 static_assert(kunci::TimeSpan{OddTicks{89'547'301'328'687'144}} == kunci::TimeSpan::max());
 
 int main(int argc, char** argv) {
-    return argc == 2 && kunci::RedisLock{argv[1]}.try_lock("k") ? 0 : 1;
+    return argc == 2 && kunci::RedisLock{argv[1]}.try_lock("k").was_free() ? 0 : 1;
 }

@@ -91,7 +91,7 @@ TEST_F(AcknowledgedBy, too_few_is_an_unknown_outcome_that_leaves_no_key) {
         EXPECT_TRUE(contains(error.what(), "1 of 2 replicas have it")) << error.what();
     }
     EXPECT_TRUE(gone(master, "lock:k", patience));
-    EXPECT_TRUE(needing(1).try_lock("k", {.wait_timeout = 10s}));
+    EXPECT_TRUE(needing(1).try_lock("k", {.wait_timeout = 10s}).was_free());
 }
 
 TEST_F(AcknowledgedBy, a_waiting_acquire_succeeds_when_the_replica_is_back) {
@@ -130,7 +130,7 @@ TEST_F(AcknowledgedBy, refusals_and_releases_need_no_replicas) {
     stall_replicas();
     master.command({"DEL", "lock:lost"});
     EXPECT_FALSE(locks.refresh(lost, 30s));
-    EXPECT_FALSE(locks.try_lock("held"));
+    EXPECT_FALSE(locks.try_lock("held").was_free());
     EXPECT_TRUE(locks.release(held));
 }
 
@@ -210,13 +210,15 @@ TEST_F(AcknowledgedBy, many_callers_with_short_deadlines_get_their_own_replies) 
 
 TEST_F(AcknowledgedBy, an_account_without_wait_and_a_replica_are_refused_before_any_write) {
     std::error_code error;
-    EXPECT_FALSE(needing(1, account(master, rights_for_locks)).try_lock("k", {.wait_timeout = 1h}, error));
+    EXPECT_FALSE(
+        needing(1, account(master, rights_for_locks)).try_lock("k", {.wait_timeout = 1h}, error).was_free());
     EXPECT_EQ(error, Errc::acl_denied);
-    EXPECT_FALSE(needing(1, servers[1].url()).try_lock("k", {}, error));
+    EXPECT_FALSE(needing(1, servers[1].url()).try_lock("k", {}, error).was_free());
     EXPECT_EQ(error, Errc::read_only);
     EXPECT_EQ(master.executed("set"), 0U);
-    EXPECT_TRUE(
-        needing(1, account(master, rights_for_locks + " +wait")).try_lock("k", {.wait_timeout = 10s}));
+    EXPECT_TRUE(needing(1, account(master, rights_for_locks + " +wait"))
+                    .try_lock("k", {.wait_timeout = 10s})
+                    .was_free());
     EXPECT_TRUE(contains(refusal(master.url(), {.acknowledged_by = -1}), "must not be negative"));
 }
 

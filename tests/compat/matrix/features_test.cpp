@@ -35,7 +35,7 @@ class Features : public ::testing::Test {
 
 void lock_refresh_and_release(LockOperations& locks, bool fencing) {
     LockToken token = locks.acquire("k", {.ttl = 60s, .wait_timeout = 10s, .fencing = fencing});
-    EXPECT_EQ(token.fencing_token().value() != 0, fencing);
+    EXPECT_EQ(static_cast<bool>(token.fencing_token()), fencing);
     EXPECT_FALSE(locks.try_acquire("k", {.fencing = fencing}));
     EXPECT_TRUE(locks.refresh(token, 120s));
     EXPECT_TRUE(locks.release(token));
@@ -44,9 +44,9 @@ void lock_refresh_and_release(LockOperations& locks, bool fencing) {
 TEST_F(Features, a_lock_keeps_others_out_until_it_is_released) {
     LockGuard guard = locks.lock("k");
     EXPECT_EQ(server.cli({"GET", "lock:k"}), guard.token().token());
-    EXPECT_FALSE(others.try_lock("k"));
+    EXPECT_FALSE(others.try_lock("k").was_free());
     EXPECT_TRUE(guard.release());
-    EXPECT_TRUE(others.try_lock("k"));
+    EXPECT_TRUE(others.try_lock("k").was_free());
 }
 
 TEST_F(Features, a_waiter_gets_the_lock_when_it_is_released) {
@@ -99,7 +99,7 @@ TEST_F(Features, a_token_works_from_its_strings_in_another_client) {
 TEST_F(Features, hold_at_least_keeps_a_released_lock_taken) {
     EXPECT_TRUE(locks.lock("k", {.ttl = 60s, .hold_at_least = 10min}).release());
     EXPECT_GT(milliseconds_left(), 500'000);
-    EXPECT_FALSE(others.try_lock("k"));
+    EXPECT_FALSE(others.try_lock("k").was_free());
 }
 
 TEST_F(Features, the_label_of_the_holder_is_on_the_server) {
@@ -144,7 +144,7 @@ TEST_F(Features, redlock_works_with_one_of_three_servers_dead) {
 TEST_F(Features, min_uptime_keeps_a_young_server_out_until_it_is_old_enough) {
     Locks demanding{HiredisConnection{server.url(), {.min_uptime = 1h}}, unhurried};
     std::error_code error;
-    EXPECT_FALSE(demanding.try_lock("k", {}, error));
+    EXPECT_FALSE(demanding.try_lock("k", {}, error).was_free());
     EXPECT_EQ(error, Errc::too_young);
     Locks patient{HiredisConnection{server.url(), {.min_uptime = 1s}}, unhurried};
     EXPECT_TRUE(patient.lock("k", {.wait_timeout = 60s}).held());
@@ -154,7 +154,7 @@ TEST_F(Features, the_rights_for_locks_in_the_readme_are_enough) {
     Locks restricted = client(account(server, rights_for_locks));
     lock_refresh_and_release(restricted, false);
     EXPECT_TRUE(restricted.lock("k", {.hold_at_least = 10min}).release());
-    EXPECT_FALSE(restricted.try_lock("k", {.wait_timeout = 150ms}));
+    EXPECT_FALSE(restricted.try_lock("k", {.wait_timeout = 150ms}).was_free());
 }
 
 TEST_F(Features, the_further_rights_in_the_readme_are_enough) {
@@ -171,7 +171,7 @@ TEST_F(Features, the_rights_for_the_hand_off_in_the_readme_are_enough) {
     Locks waiter = client(url);
     const LockToken token = holder.acquire("k", {.ttl = 10min});
     auto waiting = std::async(std::launch::async, [&] {
-        return waiter.try_lock("k", {.wait_timeout = 20s, .retry_interval = 1min}).has_value();
+        return waiter.try_lock("k", {.wait_timeout = 20s, .retry_interval = 1min}).was_free();
     });
     EXPECT_TRUE(poll_until([&] { return server.cli({"EXISTS", "waiters:{lock:k}"}) == "1"; }, 20s));
     EXPECT_TRUE(holder.release(token));

@@ -57,7 +57,7 @@ class Kinds : public ::testing::Test {
         Locks user = client(url);
         LockToken first = user.acquire("k", kind);
         auto writing = queue_up(url, to_write, 1);
-        EXPECT_FALSE(user.try_lock("k", kind));
+        EXPECT_FALSE(user.try_lock("k", kind).was_free());
         auto second = queue_up(url, kind, 2);
         auto third = queue_up(url, kind, 3);
 
@@ -79,11 +79,11 @@ TEST_F(Kinds, readers_and_a_writer_keep_each_other_out) {
     LockGuard second = locks.lock("k", to_read);
     EXPECT_EQ(server.cli({"SET", "lock:k", "other", "NX"}), "(nil)");
     EXPECT_TRUE(first.release());
-    EXPECT_FALSE(locks.try_lock("k"));
-    EXPECT_FALSE(locks.try_lock("k", fenced(to_write)));
+    EXPECT_FALSE(locks.try_lock("k").was_free());
+    EXPECT_FALSE(locks.try_lock("k", fenced(to_write)).was_free());
     EXPECT_TRUE(second.release());
     const LockGuard writer = locks.lock("k");
-    EXPECT_FALSE(locks.try_lock("k", to_read));
+    EXPECT_FALSE(locks.try_lock("k", to_read).was_free());
     EXPECT_EQ(server.cli({"GET", "lock:k"}), writer.token().token());
 }
 
@@ -91,13 +91,13 @@ TEST_F(Kinds, the_strictest_limit_counts_while_its_holder_stays) {
     const LockOptions of_most{.limit = 1'000'000'000};
     const LockGuard lenient = locks.lock("k", of_most);
     const LockToken strict = locks.acquire("k", of_two);
-    EXPECT_FALSE(locks.try_lock("k", of_most));
-    EXPECT_FALSE(locks.try_lock("k", to_read));
+    EXPECT_FALSE(locks.try_lock("k", of_most).was_free());
+    EXPECT_FALSE(locks.try_lock("k", to_read).was_free());
     EXPECT_TRUE(locks.release(strict));
     EXPECT_FALSE(locks.release(LockToken{strict.key(), strict.token()}));
     const LockGuard second = locks.lock("k", of_most);
-    EXPECT_FALSE(locks.try_lock("k", of_two));
-    EXPECT_TRUE(locks.try_lock("k", of_most));
+    EXPECT_FALSE(locks.try_lock("k", of_two).was_free());
+    EXPECT_TRUE(locks.try_lock("k", of_most).was_free());
 }
 
 TEST_F(Kinds, a_group_expires_with_its_last_holder) {
@@ -127,7 +127,7 @@ TEST_F(Kinds, hold_at_least_keeps_one_place_taken) {
     EXPECT_TRUE(locks.lock("k", {.hold_at_least = 10min, .limit = 2}).release());
     EXPECT_GT(milliseconds_left(), 500'000);
     const LockGuard other = locks.lock("k", of_two);
-    EXPECT_FALSE(locks.try_lock("k", of_two));
+    EXPECT_FALSE(locks.try_lock("k", of_two).was_free());
 }
 
 TEST_F(Kinds, a_group_has_one_fencing_token_between_those_of_the_writers) {
@@ -213,7 +213,7 @@ TEST_F(Kinds, readers_share_a_redlock_with_one_of_three_servers_dead) {
     LockGuard one = quorum.lock("k", patient);
     LockGuard other = quorum.lock("k", patient);
     EXPECT_TRUE(one.release());
-    EXPECT_FALSE(quorum.try_lock("k"));
+    EXPECT_FALSE(quorum.try_lock("k").was_free());
     EXPECT_TRUE(other.release());
     EXPECT_TRUE(quorum.lock("k", {.wait_timeout = 20s}).release());
 }

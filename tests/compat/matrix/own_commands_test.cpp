@@ -133,7 +133,7 @@ TEST(OwnCommands, refresh_a_token_and_keep_hold_at_least) {
         EXPECT_TRUE(locks.release(token));
         EXPECT_GT(scene.ttl_left(), 59min);
         EXPECT_EQ(scene.value(), "released");
-        EXPECT_FALSE(scene.client().try_lock("k"));
+        EXPECT_FALSE(scene.client().try_lock("k").was_free());
     });
 }
 
@@ -156,7 +156,7 @@ void expect_untouched(Scene& scene, const std::vector<std::string>& take_over) {
     EXPECT_EQ(scene.ttl_left(), -1ms);
 
     if (take_over.front() != "SET" && Abilities::of_server().overwrites) return;
-    EXPECT_FALSE(locks.try_lock("k", {.wait_timeout = 100ms, .retry_interval = 10ms}));
+    EXPECT_FALSE(locks.try_lock("k", {.wait_timeout = 100ms, .retry_interval = 10ms}).was_free());
     EXPECT_EQ(scene.ttl_left(), -1ms);
 }
 
@@ -212,7 +212,7 @@ TEST(OwnCommands, work_in_a_redlock) {
         Redlock<HiredisConnection> quorum{std::vector{scene.url, second.url, third.url}, scene.options()};
         third.server.command({"SET", "lock:k", "other"});  // so both others must work
         LockToken token = quorum.acquire("k", {.ttl = 10min, .wait_timeout = 10s});
-        EXPECT_FALSE(quorum.try_lock("k", {.wait_timeout = 100ms}));
+        EXPECT_FALSE(quorum.try_lock("k", {.wait_timeout = 100ms}).was_free());
         scene.server.command({"PEXPIRE", "lock:k", "60000"});
         EXPECT_TRUE(quorum.refresh(token, 10min));
         EXPECT_GT(scene.ttl_left(), 9min);
@@ -282,7 +282,7 @@ void expect_shared_or_refused(Scene& scene, const LockOptions& options) {
     const auto share = [&] { return locks.lock("k", options); };
     if (scene.setup.has_scripts() && !Abilities::of_server().overwrites) {
         const std::array both{share(), share()};
-        EXPECT_FALSE(scene.client().try_lock("k"));
+        EXPECT_FALSE(scene.client().try_lock("k").was_free());
         return;
     }
     if (scene.setup.has_scripts()) {
@@ -423,9 +423,9 @@ TEST_F(OwnCommandsOfAnAccount, respect_a_lock_that_is_reserved_for_a_waiter_and_
 
     waiter = queue_up(1min);
     EXPECT_TRUE(client(server_).release(second));
-    EXPECT_FALSE(restricted.try_lock("k", {.wait_timeout = 100ms, .retry_interval = 5ms}));
+    EXPECT_FALSE(restricted.try_lock("k", {.wait_timeout = 100ms, .retry_interval = 5ms}).was_free());
     EXPECT_TRUE(queueing.release(waiter.get()));
-    EXPECT_TRUE(restricted.try_lock("k", {.wait_timeout = 20s}));
+    EXPECT_TRUE(restricted.try_lock("k", {.wait_timeout = 20s}).was_free());
 }
 
 TEST(OwnCommandsWithReplicas, wait_for_them_after_a_grant_and_only_then) {
@@ -443,7 +443,7 @@ TEST(OwnCommandsWithReplicas, wait_for_them_after_a_grant_and_only_then) {
     servers[1].pause();
     EXPECT_FALSE(locks.refresh(token, 10min, error));
     EXPECT_EQ(error, Errc::unacknowledged);
-    EXPECT_FALSE(locks.try_lock("k"));
+    EXPECT_FALSE(locks.try_lock("k").was_free());
     EXPECT_TRUE(locks.release(token));
     servers[0].command({"SET", "lock:k", "other", "PX", "200"});
     auto waiter = std::async(std::launch::async, [&] { return locks.acquire("k", {.wait_timeout = 60s}); });

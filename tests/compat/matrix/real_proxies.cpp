@@ -75,7 +75,7 @@ TEST_P(BehindProxy, a_lock_is_taken_refreshed_and_released) {
     for (const bool hand_off : {true, false}) {
         Locks locks = client(proxy.url(), {.operation_timeout = 10s, .hand_off = hand_off});
         LockToken token = locks.acquire("k", {.ttl = 60s, .wait_timeout = 20s});
-        EXPECT_FALSE(client(proxy.url()).try_lock("k"));
+        EXPECT_FALSE(client(proxy.url()).try_lock("k").was_free());
         EXPECT_TRUE(locks.refresh(token, 10min));
         EXPECT_GT(server.command({"PTTL", "lock:k"}).integer(), 500'000);
         EXPECT_TRUE(locks.release(token));
@@ -115,7 +115,7 @@ TEST_P(BehindProxy, a_semaphore_keeps_its_limit_and_its_fencing_token) {
     LockToken first = locks.acquire("k", of_two);
     const LockToken second = locks.acquire("k", of_two);
     EXPECT_EQ(first.fencing_token(), second.fencing_token());
-    EXPECT_FALSE(locks.try_lock("k", of_two));
+    EXPECT_FALSE(locks.try_lock("k", of_two).was_free());
     EXPECT_TRUE(locks.refresh(first, 10min));
     EXPECT_GT(server.command({"PTTL", "lock:k"}).integer(), 500'000);
     EXPECT_TRUE(locks.release(first));
@@ -131,7 +131,7 @@ TEST_P(BehindProxy, readers_share_a_lock_and_queue_behind_a_writer) {
     LockGuard second = readers.lock("k", {.shared = true});
     auto writing = std::async(std::launch::async, [&] { return writers.lock("k", patient); });
     EXPECT_TRUE(queue_reaches(server, 1));
-    EXPECT_FALSE(readers.try_lock("k", {.shared = true}));
+    EXPECT_FALSE(readers.try_lock("k", {.shared = true}).was_free());
     auto reading = std::async(std::launch::async,
                               [&] { return readers.lock("k", {.wait_timeout = 60s, .shared = true}); });
     EXPECT_TRUE(queue_reaches(server, 2));

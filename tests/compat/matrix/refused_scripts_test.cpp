@@ -60,7 +60,7 @@ TEST_P(CheckedScripts, leave_all_features_of_an_exclusive_lock) {
     FencedStore store{HiredisConnection{proxy.url()}, 20s};
     for (const bool fencing : {true, false}) {
         const LockToken token = locks.acquire("k", {.fencing = fencing});
-        EXPECT_FALSE(client(proxy.url()).try_lock("k", {.fencing = fencing}));
+        EXPECT_FALSE(client(proxy.url()).try_lock("k", {.fencing = fencing}).was_free());
         EXPECT_TRUE(locks.refresh(token, 1h));
         EXPECT_EQ(locks.holders("k").count, 1U);
         if (fencing) {

@@ -103,9 +103,9 @@ class Peers : public ::testing::TestWithParam<Form> {
 
 TEST_P(Peers, the_peer_keeps_kunci_out_until_it_releases) {
     ASSERT_TRUE(peer.can("try"));
-    EXPECT_FALSE(locks->try_lock("job"));
-    EXPECT_FALSE(locks->try_lock("job", {.fencing = true}));
-    EXPECT_FALSE(locks->try_lock("job", {.shared = true}));
+    EXPECT_FALSE(locks->try_lock("job").was_free());
+    EXPECT_FALSE(locks->try_lock("job", {.fencing = true}).was_free());
+    EXPECT_FALSE(locks->try_lock("job", {.shared = true}).was_free());
 
     auto waiter =
         std::async(std::launch::async, [&] { return locks->try_lock("job", {.wait_timeout = patience}); });
@@ -134,7 +134,7 @@ TEST_P(Peers, kunci_gets_the_lock_when_that_of_the_peer_has_expired) {
     ASSERT_TRUE(peer.can("release"));  // so that its start does not count
     const TimePoint start = SteadyClock::now();
     ASSERT_TRUE(peer.can("wait", 500ms));
-    EXPECT_TRUE(locks->try_lock("job", {.wait_timeout = patience}));
+    EXPECT_TRUE(locks->try_lock("job", {.wait_timeout = patience}).was_free());
     EXPECT_GE(SteadyClock::now() - start, 490ms);
 }
 
@@ -181,8 +181,8 @@ TEST_P(Peers, holders_shows_the_peer_without_a_label) {
 TEST_P(Peers, the_same_name_is_the_same_lock_only_without_a_prefix) {
     OtherLibrary plain = peer_for("job");
     ASSERT_TRUE(plain.can("try"));
-    EXPECT_TRUE(locks->try_lock("job"));
-    EXPECT_FALSE(new_client({.key_prefix = "", .operation_timeout = patience})->try_lock("job"));
+    EXPECT_TRUE(locks->try_lock("job").was_free());
+    EXPECT_FALSE(new_client({.key_prefix = "", .operation_timeout = patience})->try_lock("job").was_free());
 }
 
 TEST_P(Peers, everybody_gets_turns_beside_a_busy_queue_and_one_at_a_time) {
@@ -228,7 +228,7 @@ TEST_P(PeersOnThree, each_keeps_the_other_out_though_one_server_has_lost_the_key
 
     ASSERT_TRUE(peer.can("try"));
     ASSERT_EQ(servers[0].command({"DEL", "lock:job"}).integer(), 1);
-    EXPECT_FALSE(locks->try_lock("job"));
+    EXPECT_FALSE(locks->try_lock("job").was_free());
     EXPECT_TRUE(peer.can("release"));
 }
 

@@ -1,11 +1,20 @@
-# Each example of the last release compiles unchanged against the tree, and runs. Their targets and tests have the names
-# of the tree's, so they get a build of their own, in which they take the place of the tree's examples.
+# Each example of the last release compiles against the tree, and runs. Their targets and tests have the names of the
+# tree's, so they get a build of their own, in which they take the place of the tree's examples.
 
 option(KUNCI_EXAMPLES_OF_RELEASE "Build the examples of the last release; needs KUNCI_BUILD_EXAMPLES=OFF" OFF)
 if(KUNCI_EXAMPLES_OF_RELEASE)
     if(NOT TARGET kunci_release)
         message(FATAL_ERROR "kunci: the examples of the last release need g++, and a clone with the whole history")
     endif()
+    # These three test a guard without a name, and take the step of upgrading.md. All others are unchanged.
+    foreach(example deployment/managed_redis deployment/own_connection hot_locks/stripes)
+        set(path "${KUNCI_RELEASE_DIR}/examples/${example}.cpp")
+        file(READ "${path}" text)
+        string(REPLACE ").has_value()" ").was_free()" upgraded "${text}")
+        if(NOT upgraded STREQUAL text)
+            file(WRITE "${path}" "${upgraded}")
+        endif()
+    endforeach()
     add_subdirectory("${KUNCI_RELEASE_DIR}/examples" examples)
     # Their own list has no test for these two. hello takes no URL, so it is only compiled.
     kunci_suite_needs(example kunci_example_hello)

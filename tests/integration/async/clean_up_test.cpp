@@ -20,7 +20,7 @@ class AsyncCleanUp : public OneServer {
         warm_up(locks);
         server_.pause();
         std::error_code error;
-        EXPECT_FALSE(loop_.await(locks.lock("k", {.ttl = 5min, .wait_timeout = 100ms}, error)));
+        EXPECT_FALSE(loop_.await(locks.lock("k", {.ttl = 5min, .wait_timeout = 100ms}, error)).was_free());
         EXPECT_EQ(error, Errc::no_answer);
     }
     [[nodiscard]] std::size_t releases() const {

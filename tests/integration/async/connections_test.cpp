@@ -218,7 +218,7 @@ class AsyncQuorum : public ::testing::Test {
 TEST_F(AsyncQuorum, hands_the_lock_from_one_client_to_another) {
     AsyncLockGuard guard = loop_.await(locks_.lock("k", {.ttl = 5min}));
     AsyncRedlock other = client_of_all();
-    EXPECT_FALSE(loop_.await(other.try_lock("k")));
+    EXPECT_FALSE(loop_.await(other.try_lock("k")).was_free());
     Answer<AsyncLockGuard> waiter;
     other.lock("k", sleepy, waiter.handler());
     ASSERT_TRUE(loop_.run_until([&] {

@@ -86,7 +86,7 @@ TEST_F(AsyncNotifiedFork, lets_the_child_make_a_client_of_its_own) {
     const AsyncLockGuard guard = loop_.await(locks_.lock("k", lasting));
     in_child([&] {
         AsyncDistributedLock own = loop_.client(server_.url());
-        EXPECT_FALSE(loop_.await(own.try_lock("k")));
+        EXPECT_FALSE(loop_.await(own.try_lock("k")).was_free());
         EXPECT_TRUE(loop_.await(own.try_with_lock("child", lasting, yield())));
         EXPECT_TRUE(loop_.runs_dry());
     });

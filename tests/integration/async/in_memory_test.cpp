@@ -31,7 +31,7 @@ class AsyncInMemory : public ::testing::Test {
 
 TEST_F(AsyncInMemory, a_guard_excludes_a_blocking_client_and_leaves_nothing_behind) {
     AsyncLockGuard guard = loop_.await(locks_.lock("k", sleepy));
-    EXPECT_FALSE(rival_.try_lock("k"));
+    EXPECT_FALSE(rival_.try_lock("k").was_free());
     EXPECT_TRUE(loop_.await(guard.release()));
     EXPECT_TRUE(loop_.runs_dry());
     EXPECT_EQ(server_.command({"EXISTS", "lock:k"}).integer(), 0);
@@ -97,7 +97,7 @@ TEST_F(AsyncInMemory, the_callback_client_waits_for_a_lock_and_releases_it) {
     const test::Answer<bool> released;
     locked.take().release(released);
     EXPECT_TRUE(released.take());
-    EXPECT_TRUE(rival_.try_lock("k"));
+    EXPECT_TRUE(rival_.try_lock("k").was_free());
 }
 
 }  // namespace kunci::test::on_loop::in_memory

@@ -55,15 +55,15 @@ TEST_F(AsyncOperations, a_held_lock_throws_what_the_blocking_client_throws) {
 TEST_F(AsyncOperations, a_held_lock_sets_the_code_unless_it_was_only_tried) {
     occupy();
     std::error_code error;
-    EXPECT_FALSE(loop_.await(locks_.lock("k", {}, error)));
+    EXPECT_FALSE(loop_.await(locks_.lock("k", {}, error)).was_free());
     EXPECT_EQ(error, Errc::lock_held);
-    EXPECT_FALSE(loop_.await(locks_.try_lock("k", {}, error)));
+    EXPECT_FALSE(loop_.await(locks_.try_lock("k", {}, error)).was_free());
     EXPECT_FALSE(error);
     EXPECT_FALSE(loop_.await(locks_.acquire("k", {}, error)));
     EXPECT_EQ(error, Errc::lock_held);
     EXPECT_FALSE(loop_.await(locks_.try_acquire("k", {}, error)));
     EXPECT_FALSE(error);
-    EXPECT_FALSE(loop_.await(locks_.try_lock("k")));
+    EXPECT_FALSE(loop_.await(locks_.try_lock("k")).was_free());
     EXPECT_FALSE(loop_.await(locks_.try_acquire("k")));
 }
 
@@ -272,7 +272,7 @@ TEST_F(AsyncOperations, of_two_releases_at_once_the_first_succeeds) {
 TEST_F(AsyncOperations, the_observer_hears_of_each_step_before_the_caller) {
     AsyncLockGuard guard = loop_.await(locks_.lock("k", {.ttl = 5min}));
     EXPECT_EQ(observer_.count(Kind::acquired), 1U);
-    loop_.await(locks_.try_lock("k", {.wait_timeout = 200ms}));
+    EXPECT_FALSE(loop_.await(locks_.try_lock("k", {.wait_timeout = 200ms})).was_free());
     loop_.await(guard.release());
     std::vector<Kind> kinds;
     for (const auto& seen : observer_.seen()) {

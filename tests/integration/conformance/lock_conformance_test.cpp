@@ -174,8 +174,8 @@ TEST_P(LockConformance, stays_taken_for_its_least_hold_however_early_it_is_relea
     for (const char* key : {"guard", "scope", "token"}) {
         EXPECT_GT(pttl(key), 30'000) << key;
         EXPECT_LE(pttl(key), 60'000) << key;
-        EXPECT_FALSE(b_.try_lock(key)) << key;
-        EXPECT_FALSE(a_.try_lock(key)) << key;
+        EXPECT_FALSE(b_.try_lock(key).was_free()) << key;
+        EXPECT_FALSE(a_.try_lock(key).was_free()) << key;
     }
 }
 
@@ -224,7 +224,7 @@ TEST_P(LockConformance, never_touches_foreign_data_under_its_name) {
     for (const char* key : {"list", "hash", "string"}) {
         LockToken stale{"lock:" + std::string{key}, "stale"};
         EXPECT_FALSE(a_.try_acquire(key)) << key;
-        EXPECT_FALSE(a_.try_lock(key)) << key;
+        EXPECT_FALSE(a_.try_lock(key).was_free()) << key;
         EXPECT_FALSE(a_.release(stale)) << key;
         EXPECT_FALSE(a_.refresh(stale, 10s)) << key;
         EXPECT_TRUE(exists(key)) << key;
@@ -238,14 +238,14 @@ TEST_P(LockConformance, takes_any_bytes_for_a_key) {
     for (const auto key : {"a b"sv, "100%"sv, "a\0b"sv, "a\0c"sv, "\r\n"sv, "\xff"sv, "{tag}:x"sv, "}{"sv}) {
         auto guard = a_.try_lock(key);
         ASSERT_TRUE(guard);
-        EXPECT_FALSE(b_.try_lock(key));
+        EXPECT_FALSE(b_.try_lock(key).was_free());
         EXPECT_TRUE(guard->release());
     }
     const auto one = a_.acquire("a\0b"sv);
     EXPECT_TRUE(b_.try_acquire("a\0c"sv)) << "two keys that differ behind a NUL are two locks";
     const std::string long_key(1'000'000, 'k');
     auto guard = a_.lock(long_key);
-    EXPECT_FALSE(b_.try_lock(long_key));
+    EXPECT_FALSE(b_.try_lock(long_key).was_free());
 }
 
 // ---- refusals and bad arguments ----
@@ -274,11 +274,11 @@ TEST_P(LockConformance, reports_through_an_error_code_instead_of_throwing) {
     EXPECT_FALSE(error);
     EXPECT_FALSE(b_.acquire("k", {}, error));
     EXPECT_EQ(error, Errc::lock_held);
-    EXPECT_FALSE(b_.lock("k", {}, error));
+    EXPECT_FALSE(b_.lock("k", {}, error).was_free());
     EXPECT_EQ(error, Errc::lock_held);
     EXPECT_FALSE(b_.try_acquire("k", {}, error));
     EXPECT_FALSE(error);
-    EXPECT_FALSE(b_.try_lock("k", {}, error));
+    EXPECT_FALSE(b_.try_lock("k", {}, error).was_free());
     EXPECT_FALSE(error);
     LockToken token = *held;
     EXPECT_TRUE(a_.refresh(token, 20s, error));

@@ -129,7 +129,7 @@ TEST_F(BatchesBehindRelay, give_a_far_server_the_time_to_say_that_the_lock_is_bu
 TEST_F(BatchesBehindRelay, get_an_answer_from_a_far_server_though_all_waits_are_shorter_than_a_round_trip) {
     relay_.delay(Relay::Way::to_client, 400ms, 400ms);
     Locks locks = client(relay_, {.operation_timeout = 10s});
-    ASSERT_TRUE(locks.try_lock("other"));
+    ASSERT_TRUE(locks.try_lock("other").was_free());
     BatchMutex mutex{locks, "k"};
     std::atomic<bool> has_answer = false;
     std::vector<std::jthread> requests(4);
@@ -157,7 +157,7 @@ TEST_F(BatchesBehindRelay, do_not_take_a_server_for_far_because_of_one_slow_refu
     EXPECT_TRUE(poll_until([&] { return rival_.holders("k").waiters == 1U; }, 20s));
     const LockToken other = rival_.acquire("other", {.ttl = 1h});
     relay_.delay(Relay::Way::to_client, 2s, 2s);
-    EXPECT_FALSE(locks.try_lock("other"));
+    EXPECT_FALSE(locks.try_lock("other").was_free());
     // The same delay now looks like a server that hangs.
     EXPECT_THROW(static_cast<void>(mutex.try_lock_for(200ms)), ConnectionError) << repeat_if_stalled(1s);
     cancel.request_stop();

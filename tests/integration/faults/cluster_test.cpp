@@ -131,7 +131,8 @@ TEST(ClusterFaults, killed_master_is_waited_through_and_its_return_changes_nothi
     old.restart();
     expect_waited_through(load.finish(change), soon);
     expect_told(cluster, idle);
-    EXPECT_FALSE(client(cluster.url()).try_lock(cluster.name_on(cluster.master_of_slot(0), "kept")));
+    EXPECT_FALSE(
+        client(cluster.url()).try_lock(cluster.name_on(cluster.master_of_slot(0), "kept")).was_free());
 }
 
 TEST(ClusterFaults, hung_master_delays_no_other_and_is_left_when_its_replica_takes_over) {

@@ -74,7 +74,8 @@ void expect_foreign_master_refused(const Cluster& ours, const ClusterNode& forei
     first.give_to(foreign);
     std::error_code error;
     const auto is_refused = [&] {
-        return !locks.lock(ours.name_on(ours.first(), "c"), {}, error) && error == Errc::cluster_down;
+        return !locks.lock(ours.name_on(ours.first(), "c"), {}, error).was_free() &&
+               error == Errc::cluster_down;
     };
     EXPECT_TRUE(poll_until(is_refused, patience)) << error.message();
     EXPECT_TRUE(has(ours, locks.lock(ours.key_of_second(), lasting)));
@@ -157,7 +158,7 @@ TEST(ClusterWitnesses, that_have_lost_the_address_of_one_master_serve_the_others
     Locks locks = client(Cluster::url_of({port}));
     EXPECT_TRUE(has(master.real_server(), locks.lock("k", lasting)));
     std::error_code error;
-    EXPECT_FALSE(locks.lock("lost", {}, error));
+    EXPECT_FALSE(locks.lock("lost", {}, error).was_free());
     EXPECT_EQ(error, Errc::cluster_down);
 }
 

@@ -115,7 +115,7 @@ TEST(Crowds, that_wait_ask_the_server_as_often_as_there_are_keys) {
                             std::error_code error;
                             const LockOptions options{
                                 .wait_timeout = 60s, .retry_interval = 1s, .cancel = cancel};
-                            EXPECT_FALSE(locks.lock(numbered_key(i % keys), options, error));
+                            EXPECT_FALSE(locks.lock(numbered_key(i % keys), options, error).was_free());
                         }};
     EXPECT_TRUE(poll_until(
         [&] { return observer.count(Kind::waiting) == 1000 || observer.count(Kind::lost) > 0; }, 20s));
@@ -290,7 +290,7 @@ TEST(Crowds, hear_a_stop_request_at_once_whatever_they_wait_for) {
         const auto call = [&](const char* key, const std::stop_token& cancel) {
             std::error_code error;
             const LockOptions options{.wait_timeout = 20s, .retry_interval = 1h, .cancel = cancel};
-            EXPECT_FALSE(locks.lock(key, options, error)) << key;
+            EXPECT_FALSE(locks.lock(key, options, error).was_free()) << key;
             EXPECT_EQ(error, make_error_code(Errc::cancelled)) << key;
         };
         Callers waiter{1, [&](std::size_t, const std::stop_token& cancel) { call("taken", cancel); }};

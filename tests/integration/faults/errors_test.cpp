@@ -155,7 +155,8 @@ TEST_P(Errors, that_pass_are_waited_out_with_few_commands_and_others_are_told_at
     auto trouble = GetParam().begin(bench_);
     const auto requests = bench_.relay.requests();
     std::error_code error;
-    const auto took = time_of([&] { EXPECT_FALSE(locks_.lock("k", {.wait_timeout = 2s}, error)); });
+    const auto took =
+        time_of([&] { EXPECT_FALSE(locks_.lock("k", {.wait_timeout = 2s}, error).was_free()); });
     EXPECT_EQ(static_cast<Errc>(error.value()), GetParam().code) << error.message();
     const auto commands = bench_.relay.requests() - requests;
     RecordProperty("commands", static_cast<int>(commands));
@@ -216,7 +217,7 @@ TEST(ErrorsOfTheWay, name_a_peer_that_is_no_redis_and_one_that_hangs_up) {
     for (const auto& [peer, code] : {std::pair{&http, Errc::not_redis}, {&mute, Errc::connection_lost}}) {
         auto locks = client("redis://127.0.0.1:" + std::to_string(peer->port()));
         std::error_code error;
-        EXPECT_FALSE(locks.try_lock("k", {}, error));
+        EXPECT_FALSE(locks.try_lock("k", {}, error).was_free());
         EXPECT_EQ(error, make_error_code(code)) << error.message();
     }
 }
@@ -226,7 +227,7 @@ TEST(ErrorsOfTheWay, name_a_server_without_tls) {
     const Bench bench;
     auto locks = client("rediss://127.0.0.1:" + std::to_string(bench.server.port()));
     std::error_code error;
-    EXPECT_FALSE(locks.try_lock("k", {}, error));
+    EXPECT_FALSE(locks.try_lock("k", {}, error).was_free());
     EXPECT_EQ(error, make_error_code(Errc::tls_failed)) << error.message();
 }
 #endif
@@ -239,8 +240,8 @@ TEST(ErrorsOfTheWay, name_a_server_that_hangs_to_all_who_wait_for_it) {
     std::error_code of_first;
     std::error_code of_second;
     {
-        const std::jthread first{[&] { EXPECT_FALSE(locks.try_lock("a", {}, of_first)); }};
-        const std::jthread second{[&] { EXPECT_FALSE(locks.try_lock("b", {}, of_second)); }};
+        const std::jthread first{[&] { EXPECT_FALSE(locks.try_lock("a", {}, of_first).was_free()); }};
+        const std::jthread second{[&] { EXPECT_FALSE(locks.try_lock("b", {}, of_second).was_free()); }};
     }
     EXPECT_EQ(of_first, make_error_code(Errc::no_answer)) << of_first.message();
     EXPECT_EQ(of_second, make_error_code(Errc::no_answer)) << of_second.message();
@@ -251,8 +252,8 @@ TEST(ErrorsOfTheWay, name_a_command_that_there_was_no_time_for) {
     const RedisServer server;
     auto locks = client(server, {.operation_timeout = 1ms});
     std::error_code error;
-    EXPECT_FALSE(
-        locks.try_lock(std::string(64U << 20U, 'k'), {}, error));  // to copy it takes longer than that
+    EXPECT_FALSE(locks.try_lock(std::string(64U << 20U, 'k'), {}, error)
+                     .was_free());  // to copy it takes longer than that
     EXPECT_EQ(error, make_error_code(Errc::not_sent_in_time)) << error.message();
 }
 
@@ -271,12 +272,12 @@ TEST(ErrorsOfTheLock, are_held_cancelled_and_lost) {
     auto locks = client(bench.relay, {.operation_timeout = 1s});
     const auto token = locks.acquire("k", {.ttl = 60s});
     std::error_code error;
-    EXPECT_FALSE(locks.lock("k", {}, error));
+    EXPECT_FALSE(locks.lock("k", {}, error).was_free());
     EXPECT_EQ(error, make_error_code(Errc::lock_held));
 
     std::stop_source cancel;
     cancel.request_stop();
-    EXPECT_FALSE(locks.lock("k", {.wait_timeout = 60s, .cancel = cancel.get_token()}, error));
+    EXPECT_FALSE(locks.lock("k", {.wait_timeout = 60s, .cancel = cancel.get_token()}, error).was_free());
     EXPECT_EQ(error, make_error_code(Errc::cancelled));
 }
 
@@ -286,7 +287,7 @@ TEST(ErrorsOfTheLock, grant_that_comes_when_nothing_is_left_of_the_lease_is_none
     auto locks = client(bench.relay, {.operation_timeout = 2s});
     bench.relay.delay(Way::to_client, 150ms, 150ms);
     std::error_code error;
-    EXPECT_FALSE(locks.lock("k", {.ttl = 100ms}, error));
+    EXPECT_FALSE(locks.lock("k", {.ttl = 100ms}, error).was_free());
     EXPECT_EQ(error, make_error_code(Errc::lease_lost)) << error.message();
     EXPECT_TRUE(gone(bench.server, "lock:k", slack));
     const auto guard = locks.lock("k", {.ttl = 2s, .auto_refresh = false});

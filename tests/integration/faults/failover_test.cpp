@@ -81,7 +81,8 @@ TEST_F(Failover, of_a_killed_master_and_its_sentinel_keeps_the_locks_and_ignores
     EXPECT_TRUE(is_master(old_));
     group_.await_master_after(old_, 1);
     group_.await_master_after(old_, 2);
-    EXPECT_FALSE(client(group_.url()).try_lock("kept")) << "a new client must not get it from the empty one";
+    EXPECT_FALSE(client(group_.url()).try_lock("kept").was_free())
+        << "a new client must not get it from the empty one";
     const Seen seen = load.finish(change);
     expect_followed(seen);
     EXPECT_TRUE(seen.lost > 0 || seen.held_by_two == Span{});  // the kill may have come before a replication
@@ -213,7 +214,7 @@ TEST_F(Failover, whose_event_was_missed_is_found_by_asking) {
     const Switch change = switch_by_hand();
     old_.command({"REPLICAOF", "127.0.0.1", std::to_string(change.master.port())});
     std::error_code error;
-    EXPECT_FALSE(locks.lock("k", {}, error));
+    EXPECT_FALSE(locks.lock("k", {}, error).was_free());
     EXPECT_EQ(error, Errc::read_only);
     EXPECT_FALSE(idle.missing.is_told());
 

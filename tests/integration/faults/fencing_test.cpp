@@ -232,7 +232,8 @@ TEST(Fencing, bad_counter_gives_no_lock_and_is_left_as_it_is) {
         server.command(command);
         const std::string before = to_text(server.command({"DUMP", counter}));
         std::error_code error;
-        EXPECT_FALSE(locks.lock("k", {.wait_timeout = 10s, .fencing = true}, error)) << command.back();
+        EXPECT_FALSE(locks.lock("k", {.wait_timeout = 10s, .fencing = true}, error).was_free())
+            << command.back();
         EXPECT_EQ(error, make_error_code(Errc::misconfigured));
         EXPECT_EQ(server.cli({"EXISTS", "lock:k"}), "0");
         EXPECT_EQ(to_text(server.command({"DUMP", counter})), before);
@@ -252,7 +253,7 @@ TEST(Fencing, server_that_takes_no_writes_gives_neither_a_lock_nor_a_number) {
     auto locks = client(server);
     const auto is_refused_with = [&](Errc code) {
         std::error_code error;
-        EXPECT_FALSE(locks.lock("k", {.fencing = true}, error));
+        EXPECT_FALSE(locks.lock("k", {.fencing = true}, error).was_free());
         EXPECT_EQ(error, make_error_code(code)) << error.message();
         EXPECT_EQ(server.cli({"EXISTS", "lock:k", std::string{counter}}), "0");
     };

@@ -66,7 +66,7 @@ TEST_F(HalfMovedSlot, lets_plain_locks_be_taken_refreshed_and_released_wherever_
     Locks other = client(cluster_.url());
     for (const auto& [name, token] : held) {
         SCOPED_TRACE(name);
-        EXPECT_FALSE(other.try_lock(name));
+        EXPECT_FALSE(other.try_lock(name).was_free());
         expect_refreshed_and_released(token);
         EXPECT_FALSE(exists(name));
         EXPECT_TRUE(other.lock(name).release());
@@ -137,7 +137,7 @@ TEST_F(HalfMovedSlot, grants_fenced_locks_at_once_with_rising_tokens_wherever_th
         for (int i = 0; i < 3; ++i) {
             const LockGuard guard = locks_.lock(name, {.fencing = true});
             EXPECT_GT(guard.fencing_token(), std::exchange(last, guard.fencing_token())) << name;
-            EXPECT_FALSE(client(cluster_.url()).try_lock(name, {.fencing = true})) << name;
+            EXPECT_FALSE(client(cluster_.url()).try_lock(name, {.fencing = true}).was_free()) << name;
         }
         return last;
     };

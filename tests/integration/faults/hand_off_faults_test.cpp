@@ -157,7 +157,7 @@ TEST_F(HandOffFaults, reserved_lock_keeps_out_clients_that_know_no_queue) {
     ASSERT_EQ(owner_on(server_), name) << repeat_if_stalled(missed_turn);
     ASSERT_EQ(server_.cli({"SET", "lock:k", "foreign", "NX", "PX", "100"}), "(nil)")
         << repeat_if_stalled(missed_turn);
-    ASSERT_FALSE(old.try_lock("k")) << repeat_if_stalled(missed_turn);
+    ASSERT_FALSE(old.try_lock("k").was_free()) << repeat_if_stalled(missed_turn);
     second_link_.heal();
     EXPECT_TRUE(waiters.are_served());
 }

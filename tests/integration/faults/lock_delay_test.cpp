@@ -88,7 +88,7 @@ TEST_P(LockDelay, is_added_to_the_key_of_a_token_but_not_to_its_lease) {
     EXPECT_GT(token.valid_until(), before + 9min);
     EXPECT_LE(token.valid_until(), SteadyClock::now() + 10min);
     EXPECT_TRUE(locks_->release(token));
-    EXPECT_TRUE(other_->try_lock("k"));
+    EXPECT_TRUE(other_->try_lock("k").was_free());
 }
 
 TEST_P(LockDelay, is_added_by_each_refresh_of_a_guard_whose_lease_follows_the_ttl) {
@@ -100,7 +100,7 @@ TEST_P(LockDelay, is_added_by_each_refresh_of_a_guard_whose_lease_follows_the_tt
         expect_ttl(1h + 1500ms, guard.valid_until() - 1500ms);
     }
     static_cast<void>(guard.release());
-    EXPECT_TRUE(other_->try_lock("k"));
+    EXPECT_TRUE(other_->try_lock("k").was_free());
 }
 
 TEST_P(LockDelay, is_added_for_a_holder_that_has_waited) {
@@ -118,14 +118,14 @@ TEST_P(LockDelay, keeps_others_out_after_a_loss_until_the_holder_releases) {
     LockGuard guard = locks_->lock("k", delayed(600ms));
     for (Relay& each : links_) each.hold(Relay::Way::both);
     ASSERT_TRUE(is_lost(guard));
-    EXPECT_FALSE(other_->try_lock("k"));
+    EXPECT_FALSE(other_->try_lock("k").was_free());
     for (Relay& each : links_) each.heal();
     EXPECT_TRUE(locks_->lock("other", patient).release());
     EXPECT_TRUE(is_refused([&] { return other_->try_lock("k", {.wait_timeout = 300ms}); }))
         << "the holder may still be at work";
     EXPECT_FALSE(guard.held());
     static_cast<void>(guard.release());
-    EXPECT_TRUE(other_->try_lock("k", {.wait_timeout = in_the_end}));
+    EXPECT_TRUE(other_->try_lock("k", {.wait_timeout = in_the_end}).was_free());
 }
 
 TEST_P(LockDelay, ends_with_a_guard_that_is_destroyed_while_it_is_cut_off) {
@@ -137,12 +137,12 @@ TEST_P(LockDelay, ends_with_a_guard_that_is_destroyed_while_it_is_cut_off) {
     }
     let_pass(700ms);  // the repeated releases must outlast `ttl`
     for (Relay& each : links_) each.heal();
-    EXPECT_TRUE(other_->try_lock("k", {.wait_timeout = 3 * in_the_end}));
+    EXPECT_TRUE(other_->try_lock("k", {.wait_timeout = 3 * in_the_end}).was_free());
 }
 
 TEST_P(LockDelay, lets_the_key_of_a_dead_holder_expire_after_both_times) {
     const TimePoint end = die_holding(*locks_, delayed(300ms, 400ms));
-    EXPECT_TRUE(other_->try_lock("k", {.wait_timeout = in_the_end}));
+    EXPECT_TRUE(other_->try_lock("k", {.wait_timeout = in_the_end}).was_free());
     EXPECT_GE(SteadyClock::now(), end);
 }
 

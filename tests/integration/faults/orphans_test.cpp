@@ -44,7 +44,7 @@ class OrphansOnRedis : public ::testing::Test {
         let_the_orphan_come();
         EXPECT_TRUE(gone(server_, "lock:k", 2 * operation_timeout + slack))
             << "it blocks everybody until its TTL is over";
-        EXPECT_TRUE(stranger_.try_lock("k"));
+        EXPECT_TRUE(stranger_.try_lock("k").was_free());
     }
 
     /// How many SETs of `lock:k` the server has executed as commands (those in scripts are not counted here).
@@ -75,7 +75,7 @@ TEST_F(OrphansOnRedis, of_an_acquire_that_failed_are_removed) {
     relay_.hold_open_connections();
     relay_.refuse();
     std::error_code error;
-    EXPECT_FALSE(locks_->try_lock("k", {.ttl = ttl, .wait_timeout = 600ms}, error));
+    EXPECT_FALSE(locks_->try_lock("k", {.ttl = ttl, .wait_timeout = 600ms}, error).was_free());
     EXPECT_TRUE(error == Errc::maybe_executed) << error.message();
     expect_orphan_to_be_removed();
 }

@@ -121,9 +121,10 @@ TEST_F(OwnLock, around_the_work_is_a_deadlock_for_each_kind_of_call) {
         expect_deadlock([&] { locks_.run_as_leader("k", {}, [](const std::stop_token&) {}); });
         expect_deadlock([&] { mutex_.lock(); });
         std::error_code error;
-        EXPECT_FALSE(locks_.try_lock("k", for_ever_, error));
+        EXPECT_FALSE(locks_.try_lock("k", for_ever_, error).was_free());
         EXPECT_EQ(error, std::errc::resource_deadlock_would_occur);
-        EXPECT_FALSE(locks_.try_lock("k", {.wait_timeout = 10ms})) << "a wait with a limit ends as ever";
+        EXPECT_FALSE(locks_.try_lock("k", {.wait_timeout = 10ms}).was_free())
+            << "a wait with a limit ends as ever";
         EXPECT_TRUE(locks_.lock("a", for_ever_).held());
     };
     locks_.with_lock("k", for_ever_, nested_calls);
@@ -194,7 +195,7 @@ TEST_F(OwnLock, through_a_second_mutex_is_named_by_the_events_and_the_error) {
 TEST_F(OwnLock, is_named_to_the_user_of_a_semaphore_and_among_many_guards) {
     const LockOptions permit{.wait_timeout = 300ms, .limit = 2};
     const std::array permits{locks_.lock("k", permit), locks_.lock("k", permit)};
-    EXPECT_FALSE(locks_.try_lock("k", permit));
+    EXPECT_FALSE(locks_.try_lock("k", permit).was_free());
     EXPECT_EQ(detail_of_last(Event::Kind::refused), "held by this client");
     std::vector<std::string> keys;
     for (int i = 0; i < 1000; ++i) keys.push_back(std::to_string(i));

@@ -174,7 +174,8 @@ TEST(ProcessLife, storm_of_signals_interrupts_no_command_and_no_wait) {
             auto guard = locks.lock("k", {.ttl = 30s});
             ASSERT_TRUE(guard.release());
         }
-        const auto took = time_of([&] { EXPECT_FALSE(locks.try_lock("taken", {.wait_timeout = 1s})); });
+        const auto took =
+            time_of([&] { EXPECT_FALSE(locks.try_lock("taken", {.wait_timeout = 1s}).was_free()); });
         EXPECT_GE(took, 1s);
         EXPECT_LT(took, 1s + slack);
         EXPECT_GT(SignalStorm::count(), 100);
@@ -278,7 +279,8 @@ TEST(ProcessLife, thread_that_is_cancelled_while_it_looks_for_others_too_leaves_
     cancel_when(
         [&] {
             if (observer.count(Event::Kind::waiting) == 1 && !next.joinable()) {
-                next = std::jthread{[&] { EXPECT_TRUE(locks.try_lock("k", {.wait_timeout = 20s})); }};
+                next =
+                    std::jthread{[&] { EXPECT_TRUE(locks.try_lock("k", {.wait_timeout = 20s}).was_free()); }};
             }
             return observer.count(Event::Kind::waiting) == 2;
         },
@@ -300,7 +302,7 @@ TEST(ProcessLife, thread_that_is_cancelled_in_a_command_unwinds_and_leaves_nothi
                 });
     server.resume();
     EXPECT_TRUE(gone(server, "lock:k", 10s));
-    EXPECT_TRUE(locks.try_lock("k"));
+    EXPECT_TRUE(locks.try_lock("k").was_free());
 }
 
 /// Cancels a thread while `release` waits for a server that stands still.
@@ -451,7 +453,7 @@ TEST(ProcessLife, exhausted_descriptors_are_named_waited_out_and_lose_no_held_lo
     std::optional<NoDescriptorsLeft> none;
     none.emplace();
     std::error_code error;
-    EXPECT_FALSE(unconnected.try_lock("other", {}, error));
+    EXPECT_FALSE(unconnected.try_lock("other", {}, error).was_free());
     EXPECT_EQ(error, make_error_code(Errc::no_descriptors)) << error.message();
     let_pass(3100ms);
     EXPECT_TRUE(guard.held()) << "its connection is there already";
@@ -480,7 +482,7 @@ TEST(ProcessLife, programs_that_are_started_meanwhile_inherit_no_connection) {
     std::jthread connects{[&](const std::stop_token& stop) {
         while (!stop.stop_requested()) {
             auto locks = client(server);
-            EXPECT_TRUE(locks.try_lock("k", {.wait_timeout = 5s}));
+            EXPECT_TRUE(locks.try_lock("k", {.wait_timeout = 5s}).was_free());
         }
     }};
     for (int i = 0; i < 50; ++i) {

@@ -169,7 +169,7 @@ TEST_P(RedlockOnFive, does_not_acquire_without_a_quorum_and_leaves_nothing) {
     if (GetParam().lets_acquire) return;
     auto lasting = trouble(3);
     std::error_code error;
-    EXPECT_LT(time_of([&] { EXPECT_FALSE(locks_.lock("k", {.ttl = 60s}, error)); }), 1s + slack);
+    EXPECT_LT(time_of([&] { EXPECT_FALSE(locks_.lock("k", {.ttl = 60s}, error).was_free()); }), 1s + slack);
     EXPECT_TRUE(error);
     EXPECT_TRUE(gone(servers_[1].server, "lock:k", slack));
     EXPECT_TRUE(gone(servers_[3].server, "lock:k", slack));
@@ -392,10 +392,11 @@ TEST(Redlock, excludes_across_old_and_new_lists_once_the_replaced_server_is_stop
     Quorum new_list{{servers[0].server.url(), servers[1].server.url(), successor.url()}, unhurried};
     servers[2].server.kill();
     const auto guard = old_list.lock("k", {.wait_timeout = 10s});
-    EXPECT_FALSE(new_list.try_lock("k"));
+    EXPECT_FALSE(new_list.try_lock("k").was_free());
     const auto cut_off = refuse_connections(servers[1]);
     std::error_code error;
-    EXPECT_FALSE(old_list.lock("other", {}, error)) << "it has no majority but the servers of both lists";
+    EXPECT_FALSE(old_list.lock("other", {}, error).was_free())
+        << "it has no majority but the servers of both lists";
 }
 
 }  // namespace

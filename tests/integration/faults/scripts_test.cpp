@@ -50,7 +50,7 @@ TEST(Scripts, redlock_on_servers_without_them_grants_no_lock) {
                                              RedisServer{}};
     Redlock<HiredisConnection> locks{{servers[0].url(), servers[1].url(), servers[2].url()}, unhurried};
     std::error_code error;
-    EXPECT_FALSE(locks.lock("k", {.wait_timeout = 20s}, error));
+    EXPECT_FALSE(locks.lock("k", {.wait_timeout = 20s}, error).was_free());
     EXPECT_EQ(error, make_error_code(Errc::misconfigured));
     for (const auto& server : servers) EXPECT_TRUE(gone(server, "lock:k", 10s));
 }
@@ -60,7 +60,7 @@ TEST(Scripts, account_without_them_hears_so_at_its_first_acquire_and_locks_once_
     const AclUser user{server, "app", {"on", ">secret", "~*", "+@all", "-eval", "-evalsha"}};
     auto locks = client(url_of_app(server));
     std::error_code error;
-    EXPECT_FALSE(locks.try_lock("k", {}, error));
+    EXPECT_FALSE(locks.try_lock("k", {}, error).was_free());
     EXPECT_EQ(error, make_error_code(Errc::acl_denied));
     EXPECT_EQ(server.command({"DBSIZE"}).integer(), 0);
 

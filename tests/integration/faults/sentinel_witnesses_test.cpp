@@ -50,7 +50,7 @@ TEST(SentinelWitnesses, a_foreign_one_with_a_greater_epoch_moves_neither_a_runni
     // A new client waits only briefly for a second opinion.
     Locks started_later = client(url);
     ASSERT_TRUE(has(ours, started_later.lock("new", lasting))) << repeat_if_stalled(200ms);
-    EXPECT_FALSE(started_later.try_lock("k"));
+    EXPECT_FALSE(started_later.try_lock("k").was_free());
     EXPECT_TRUE(guard.held());
 }
 

@@ -85,7 +85,7 @@ TEST(ServerConditions, demoted_master_is_no_refusal_and_a_waiter_waits_for_its_r
     {
         const Demoted replica{server};
         std::error_code error;
-        EXPECT_FALSE(holder.try_lock("other", {}, error));
+        EXPECT_FALSE(holder.try_lock("other", {}, error).was_free());
         EXPECT_EQ(error, make_error_code(Errc::read_only)) << error.message();
         let_pass(500ms);
         EXPECT_FALSE(granted);
@@ -105,7 +105,7 @@ TEST(ServerConditions, loading_is_waited_out_and_named) {
     auto locks = client(server);
     server.restart_loading_slowly(200us);
     std::error_code error;
-    const auto took = time_of([&] { EXPECT_FALSE(locks.lock("k", {.wait_timeout = 1s}, error)); });
+    const auto took = time_of([&] { EXPECT_FALSE(locks.lock("k", {.wait_timeout = 1s}, error).was_free()); });
     EXPECT_EQ(error, make_error_code(Errc::loading)) << error.message();
     EXPECT_GE(took, 1s);
     EXPECT_LT(took, 1s + slack);
@@ -154,7 +154,7 @@ TEST(ServerConditions, busy_server_is_waited_out_and_never_told_to_kill_its_scri
     auto guard = locks.lock("held", {.ttl = 3s});
     std::optional<BusyScript> busy{server};
     std::error_code error;
-    EXPECT_FALSE(locks.try_lock("k", {}, error));
+    EXPECT_FALSE(locks.try_lock("k", {}, error).was_free());
     EXPECT_EQ(error, make_error_code(Errc::script_running)) << error.message();
     std::jthread ends{[&] {
         let_pass(500ms);
@@ -163,7 +163,7 @@ TEST(ServerConditions, busy_server_is_waited_out_and_never_told_to_kill_its_scri
     }};
     EXPECT_TRUE(locks.lock("k", {.wait_timeout = 10s}).held());
     ends.join();
-    EXPECT_TRUE(locks.try_lock("next"));
+    EXPECT_TRUE(locks.try_lock("next").was_free());
     EXPECT_TRUE(guard.held());
 }
 
@@ -192,10 +192,11 @@ TEST(ServerConditions, data_under_the_name_of_a_lock_is_left_alone) {
     server.command({"SET", "lock:string", "data"});
     for (const std::string key : {"list", "hash", "string"}) {
         const auto before = server.cli({"DUMP", "lock:" + key});
-        EXPECT_FALSE(locks.try_lock(key));
+        EXPECT_FALSE(locks.try_lock(key).was_free());
         Monitor monitor{server};
         std::error_code error;
-        const auto took = time_of([&] { EXPECT_FALSE(locks.lock(key, {.wait_timeout = 1s}, error)); });
+        const auto took =
+            time_of([&] { EXPECT_FALSE(locks.lock(key, {.wait_timeout = 1s}, error).was_free()); });
         EXPECT_EQ(error, make_error_code(Errc::lock_held)) << error.message();
         EXPECT_GE(took, 1s);
         EXPECT_LT(took, 1s + slack);
@@ -212,7 +213,7 @@ TEST(ServerConditions, key_without_expiry_is_waited_for_calmly_and_given_one_by_
     auto locks = client(server);
     server.command({"SET", "lock:k", "somebody"});
     Monitor monitor{server};
-    const auto took = time_of([&] { EXPECT_FALSE(locks.try_lock("k", {.wait_timeout = 1s})); });
+    const auto took = time_of([&] { EXPECT_FALSE(locks.try_lock("k", {.wait_timeout = 1s}).was_free()); });
     EXPECT_GE(took, 1s);
     EXPECT_LT(took, 1s + slack);
     EXPECT_LT(monitor.stop().size(), 55U);
@@ -220,7 +221,8 @@ TEST(ServerConditions, key_without_expiry_is_waited_for_calmly_and_given_one_by_
         let_pass(200ms);
         server.command({"DEL", "lock:k"});
     }};
-    EXPECT_LT(time_of([&] { EXPECT_TRUE(locks.try_lock("k", {.wait_timeout = 10s})); }), 250ms + slack);
+    EXPECT_LT(time_of([&] { EXPECT_TRUE(locks.try_lock("k", {.wait_timeout = 10s}).was_free()); }),
+              250ms + slack);
 
     const auto guard = locks.lock("mine", {.ttl = 3s});
     server.command({"PERSIST", "lock:mine"});
@@ -234,7 +236,7 @@ TEST(ServerConditions, cluster_that_has_the_key_elsewhere_is_told_at_once_with_i
     auto locks = client(cluster.first());
     const std::string here = cluster.key_of_first();
     const std::string elsewhere = cluster.key_of_second();
-    EXPECT_TRUE(locks.try_lock(here));
+    EXPECT_TRUE(locks.try_lock(here).was_free());
     Monitor monitor{cluster.first()};
     try {
         static_cast<void>(locks.lock(elsewhere, {.wait_timeout = 30s}));
@@ -247,7 +249,7 @@ TEST(ServerConditions, cluster_that_has_the_key_elsewhere_is_told_at_once_with_i
     EXPECT_LE(monitor.stop().size(), 2U);
     std::error_code error;
     auto in_database = client(scheme() + "127.0.0.1:" + std::to_string(cluster.first().port()) + "/1");
-    EXPECT_FALSE(in_database.try_lock(here, {}, error));
+    EXPECT_FALSE(in_database.try_lock(here, {}, error).was_free());
     EXPECT_EQ(error, make_error_code(Errc::no_such_database)) << error.message();
 }
 
@@ -257,7 +259,7 @@ TEST(ServerConditions, cluster_that_is_down_is_waited_out) {
     const RedisServer server{{"--cluster-enabled", "yes", "--cluster-port", std::to_string(bus.number())}};
     auto locks = client(server);
     std::error_code error;
-    EXPECT_FALSE(locks.lock("k", {.wait_timeout = 1s}, error));
+    EXPECT_FALSE(locks.lock("k", {.wait_timeout = 1s}, error).was_free());
     EXPECT_EQ(error, make_error_code(Errc::cluster_down)) << error.message();
     std::jthread mends{[&] { EXPECT_EQ(server.cli({"CLUSTER", "ADDSLOTSRANGE", "0", "16383"}), "OK"); }};
     EXPECT_TRUE(locks.lock("k", {.wait_timeout = 20s}).held());
@@ -279,9 +281,12 @@ TEST(ServerConditions, one_connection_serves_any_number_of_locks_and_waiters) {
             waiters.emplace_back([&] {
                 ++waiting;
                 std::error_code error;
-                EXPECT_FALSE(locks.lock(
-                    "taken", {.wait_timeout = 60s, .retry_interval = 200ms, .cancel = cancel.get_token()},
-                    error));
+                EXPECT_FALSE(
+                    locks
+                        .lock("taken",
+                              {.wait_timeout = 60s, .retry_interval = 200ms, .cancel = cancel.get_token()},
+                              error)
+                        .was_free());
             });
         }
         ASSERT_TRUE(poll_until([&] { return waiting == 100; }, 20s));
@@ -309,7 +314,8 @@ TEST(ServerConditions, changed_password_is_told_at_once_without_a_storm_of_conne
     const auto start = std::chrono::steady_clock::now();
     locked.kill_connections();
     std::error_code error;
-    const auto took = time_of([&] { EXPECT_FALSE(locks.lock("other", {.wait_timeout = 5s}, error)); });
+    const auto took =
+        time_of([&] { EXPECT_FALSE(locks.lock("other", {.wait_timeout = 5s}, error).was_free()); });
     EXPECT_EQ(error, make_error_code(Errc::password_required)) << error.message();
     EXPECT_LT(took, slack) << "waiting cannot mend it";
     ASSERT_TRUE(observer.await(Kind::refresh_failed));

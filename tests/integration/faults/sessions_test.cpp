@@ -32,7 +32,7 @@ class Crowd {
             threads_.emplace_back([this, &locks, patience] {
                 std::error_code error;
                 const Duration took = time_of([&] {
-                    if (locks.lock("k", {.ttl = 30s, .wait_timeout = patience}, error)) ++served_;
+                    if (locks.lock("k", {.ttl = 30s, .wait_timeout = patience}, error).was_free()) ++served_;
                 });
                 note_longest(longest_, took);
             });
@@ -81,7 +81,7 @@ TEST(Sessions, that_the_network_forgets_again_and_again_do_not_cost_a_single_try
         nat.hold_open_connections();
         let_pass(550ms);
         std::error_code error;
-        EXPECT_TRUE(locks.try_lock("k", {}, error))
+        EXPECT_TRUE(locks.try_lock("k", {}, error).was_free())
             << repeat_if_stalled(100ms) << i << ": " << error.message();
     }
 }

@@ -19,9 +19,7 @@ namespace kunci::test::hand_off::holders {
 class SharedLocks : public ::testing::Test {
   protected:
     /// Whether the lock can be had with `options`. It is released again.
-    [[nodiscard]] bool admits(const LockOptions& options) {
-        return other_.try_lock("k", options).has_value();
-    }
+    [[nodiscard]] bool admits(const LockOptions& options) { return other_.try_lock("k", options).was_free(); }
 
     const RedisServer server_;
     Locks locks_ = client(server_);
@@ -159,8 +157,9 @@ TEST_F(SharedLocks, data_under_the_name_of_the_lock_is_left_alone) {
 TEST_F(Semaphores, lock_all_takes_one_place_of_each_key) {
     const MultiLockGuard first = locks_.lock_all({"k", "a"}, one_of(2));
     MultiLockGuard second = other_.lock_all({"z", "k"}, one_of(2));
-    EXPECT_FALSE(other_.try_lock_all({"a", "k"}, one_of(2)));
-    EXPECT_TRUE(other_.try_lock("a", one_of(2))) << "the call that failed has given its place back";
+    EXPECT_FALSE(other_.try_lock_all({"a", "k"}, one_of(2)).was_free());
+    EXPECT_TRUE(other_.try_lock("a", one_of(2)).was_free())
+        << "the call that failed has given its place back";
     EXPECT_TRUE(second.release());
     EXPECT_TRUE(admits(one_of(2)));
 }
@@ -214,10 +213,10 @@ TEST(SemaphoreClocks, only_that_of_the_server_decides_who_is_stale) {
         auto locks = client(server);
         LockToken lasting = locks.acquire("k", one_of(2, {.ttl = 1h}));
         LockToken brief = locks.acquire("k", one_of(2, {.ttl = 5min}));
-        EXPECT_FALSE(locks.try_lock("k", one_of(2)));
+        EXPECT_FALSE(locks.try_lock("k", one_of(2)).was_free());
         clock.step(10min);
         EXPECT_TRUE(locks.try_acquire("k", one_of(2)));
-        EXPECT_FALSE(locks.try_lock("k", one_of(2)));
+        EXPECT_FALSE(locks.try_lock("k", one_of(2)).was_free());
         EXPECT_FALSE(locks.refresh(brief, 5min));
         EXPECT_TRUE(locks.refresh(lasting, 1h));
     }

@@ -48,7 +48,7 @@ TEST_F(SharedMutex, unlocks_a_lost_tenure_and_not_the_newer_one_of_the_other_kin
         ASSERT_TRUE(later.try_lock());
         lost.unlock();
         EXPECT_TRUE(mutex_.held());
-        EXPECT_FALSE(locks_.try_lock("k"));
+        EXPECT_FALSE(locks_.try_lock("k").was_free());
     };
     unlock_lost(std::shared_lock{mutex_}, std::unique_lock{mutex_, std::defer_lock});
     unlock_lost(std::unique_lock{mutex_}, std::shared_lock{mutex_, std::defer_lock});
@@ -102,7 +102,7 @@ TEST_F(SharedMutex, limit_counts_for_readers_and_lock_is_always_exclusive) {
         EXPECT_FALSE(elsewhere([&] { return mutex.try_lock_shared(); }));
     }
     const std::unique_lock writing{mutex};
-    EXPECT_FALSE(locks_.try_lock("k", reading()));
+    EXPECT_FALSE(locks_.try_lock("k", reading()).was_free());
 }
 
 TEST_F(SharedMutex, only_reader_is_released_by_the_thread_that_its_lock_was_moved_to) {

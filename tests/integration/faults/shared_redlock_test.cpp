@@ -84,7 +84,8 @@ TEST_F(SharedRedlock, serves_a_writer_between_the_readers_before_and_after_it) {
     LockGuard first = locks_.lock("k", reading());
     Queued<Quorum> waiters{nodes_[0]};
     waiters.add(nodes_.client(), polling);
-    EXPECT_FALSE(locks_.try_lock("k", reading())) << repeat_if_stalled(100ms) << "the other nodes have room";
+    EXPECT_FALSE(locks_.try_lock("k", reading()).was_free())
+        << repeat_if_stalled(100ms) << "the other nodes have room";
     for (int i = 0; i < 2; ++i) waiters.add(nodes_.client(), reading(polling));
     EXPECT_TRUE(first.release());
     ASSERT_TRUE(waiters[0].gets_it()) << repeat_if_stalled(100ms);
@@ -125,7 +126,7 @@ TEST_F(SharedRedlock, lets_in_a_reader_that_overtakes_the_release_of_its_own_cli
     const LockToken writer = acquire_everywhere(locks, "k", {.ttl = 5min}, nodes_.servers());
     let_claims_overtake_releases(200ms);  // a reader awaits a veto for 250 ms
     ASSERT_TRUE(locks.release(writer));
-    ASSERT_TRUE(locks.try_lock("k", reading()));
+    ASSERT_TRUE(locks.try_lock("k", reading()).was_free());
     // A refused reader would get in too: it awaits the release, and tries again.
     std::size_t attempts = 0;
     for (const auto& each : observer.seen()) {
@@ -142,7 +143,7 @@ TEST_F(SharedRedlock, lets_in_a_reader_right_after_a_writer_of_its_own_client_ha
         ASSERT_TRUE(queue_reaches(nodes_[link_of_queue()], 1));
         let_claims_overtake_releases(50ms);
     }
-    EXPECT_TRUE(locks.try_lock("k", reading()));
+    EXPECT_TRUE(locks.try_lock("k", reading()).was_free());
 }
 
 TEST_F(SharedRedlock, turn_replaces_its_reservation_on_a_slow_node_that_lacks_the_script) {
@@ -182,16 +183,16 @@ TEST_F(SharedRedlock, refuses_no_reader_for_a_node_of_the_queue_that_hangs_or_is
     const LockGuard stays = locks_.lock("k", reading());
     auto other = nodes_.client();
     nodes_[0].pause();
-    EXPECT_TRUE(locks_.try_lock("k", reading()));
+    EXPECT_TRUE(locks_.try_lock("k", reading()).was_free());
     nodes_[0].kill();
-    EXPECT_TRUE(other.try_lock("k", reading()));
+    EXPECT_TRUE(other.try_lock("k", reading()).was_free());
 }
 
 TEST_F(SharedRedlock, lets_in_a_reader_though_a_leftover_is_on_the_node_of_the_queue) {
     nodes_[0].command({"SET", "lock:k", "leftover", "PX", "300000"});
-    EXPECT_TRUE(locks_.try_lock("k", reading({.wait_timeout = in_the_end})));
+    EXPECT_TRUE(locks_.try_lock("k", reading({.wait_timeout = in_the_end})).was_free());
     nodes_[0].command({"HSET", "lock:other", "no", "lock"});
-    EXPECT_TRUE(locks_.try_lock("other", reading({.wait_timeout = in_the_end})));
+    EXPECT_TRUE(locks_.try_lock("other", reading({.wait_timeout = in_the_end})).was_free());
 }
 
 }  // namespace kunci::test::hand_off::readers_on_three

@@ -37,7 +37,7 @@ class SharedServers : public ::testing::Test {
         const LockOptions options = one_of(2, {.ttl = 5min, .wait_timeout = 10min, .fencing = fencing});
         LockToken first = locks.acquire("k", options);
         LockGuard second = locks.lock("k", options);
-        EXPECT_FALSE(locks.try_lock("k", one_of(2)));
+        EXPECT_FALSE(locks.try_lock("k", one_of(2)).was_free());
         Contender third{locks, options};
         EXPECT_TRUE(await_waiter());
         EXPECT_TRUE(locks.refresh(first, 1h));
@@ -162,7 +162,7 @@ TEST_F(SharedServers, writer_with_only_the_rights_of_any_lock_waits_for_readers)
     LockGuard reader = readers.lock("k", reading());
     auto locks = client_with("");
     std::error_code error;
-    EXPECT_FALSE(locks.lock("k", {.wait_timeout = 300ms}, error));
+    EXPECT_FALSE(locks.lock("k", {.wait_timeout = 300ms}, error).was_free());
     EXPECT_EQ(error, Errc::lock_held) << repeat_if_stalled(100ms) << error.message();
     const Contender writer{locks, polling};
     EXPECT_TRUE(reader.release());
@@ -186,7 +186,7 @@ TEST_F(SharedServers, full_memory_hurts_no_holder_and_refuses_a_new_group) {
     LockToken second = locks.acquire("k", one_of(3, {.hold_at_least = 200ms}));
     const OutOfMemory oom{server_};
     std::error_code error;
-    EXPECT_FALSE(locks.try_lock("other", reading(), error));
+    EXPECT_FALSE(locks.try_lock("other", reading(), error).was_free());
     EXPECT_EQ(error, make_error_code(Errc::out_of_memory));
     EXPECT_EQ(server_.cli({"KEYS", "*"}), "lock:k");
     EXPECT_TRUE(locks.refresh(first, 1h));
@@ -269,7 +269,7 @@ TEST_F(SharedCluster, has_all_keys_of_a_semaphore_in_one_slot_and_keeps_its_limi
     ASSERT_TRUE(has_queue());
     cluster_.open_slot(slot_, target_);
     cluster_.move_key("lock:k");
-    EXPECT_FALSE(locks_.try_lock("k", one_of(2)));
+    EXPECT_FALSE(locks_.try_lock("k", one_of(2)).was_free());
     EXPECT_TRUE(locks_.refresh(second, 1h));
     cluster_.close_slot(slot_);
     EXPECT_FALSE(waiter.has_got_it());
@@ -283,9 +283,9 @@ TEST_F(SharedCluster, shares_a_lock_in_a_half_moved_slot_but_draws_no_fencing_to
     source_.require({"SET", "lock:{lock:k}reserved", std::string(32, 'a') + "*/next waiter", "EX", "300"});
     cluster_.open_slot(slot_, target_);
     EXPECT_TRUE(locks_.lock("k", reading()).release());
-    EXPECT_FALSE(locks_.try_lock("k"));
+    EXPECT_FALSE(locks_.try_lock("k").was_free());
     std::error_code error;
-    EXPECT_FALSE(locks_.try_lock("k", reading({.fencing = true}), error));
+    EXPECT_FALSE(locks_.try_lock("k", reading({.fencing = true}), error).was_free());
     EXPECT_EQ(error, make_error_code(Errc::cluster_down));
     EXPECT_TRUE(at_source.release());
     EXPECT_TRUE(stays_taken.release());

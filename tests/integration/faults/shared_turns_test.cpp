@@ -155,7 +155,7 @@ TEST_F(SharedTurns, writer_that_only_tries_gets_in_beside_readers_that_overlap) 
 TEST_F(SharedTurns, writer_with_a_new_client_shows_its_intent_at_its_first_try) {
     for (const bool fencing : {false, true}) {
         const LockGuard reader = locks_.lock("k", reading());
-        EXPECT_FALSE(client(server_).try_lock("k", {.fencing = fencing}));
+        EXPECT_FALSE(client(server_).try_lock("k", {.fencing = fencing}).was_free());
         EXPECT_NE(server_.cli({"ZSCORE", "lock:k", "!writer"}), "") << fencing;
     }
 }
@@ -191,7 +191,7 @@ TEST_F(SharedTurns, one_that_only_tries_gets_into_a_semaphore_whose_queue_never_
 TEST_F(SharedTurns, readers_without_a_writer_never_queue) {
     start(reading(polling));
     for (const Deadline end = within(2200ms); SteadyClock::now() < end; let_pass(10ms))
-        ASSERT_TRUE(locks_.try_lock("k", reading()));
+        ASSERT_TRUE(locks_.try_lock("k", reading()).was_free());
     EXPECT_EQ(server_.executed("zrank"), 0U);
 }
 
@@ -200,9 +200,10 @@ TEST_F(SharedTurns, readers_are_not_refused_for_a_gap) {
     start(reading(polling));
     server_.command({"EVAL", scripts::claim.text, "1", "lock:k", "writer", "1"});
     for (const Deadline end = within(2200ms); SteadyClock::now() < end; let_pass(10ms)) {
-        ASSERT_TRUE(locks_.try_lock("k", reading()));
+        ASSERT_TRUE(locks_.try_lock("k", reading()).was_free());
         std::error_code error;
-        ASSERT_TRUE(locks_.try_lock("k", reading({.wait_timeout = 1s}), error)) << repeat_if_stalled(500ms);
+        ASSERT_TRUE(locks_.try_lock("k", reading({.wait_timeout = 1s}), error).was_free())
+            << repeat_if_stalled(500ms);
     }
 }
 
@@ -212,7 +213,7 @@ TEST_F(SharedTurns, long_reader_keeps_no_other_reader_waiting) {
     let_pass(1s);
     server_.command({"EVAL", scripts::claim.text, "1", "lock:k", "writer", "1"});
     for (const Deadline end = within(1500ms); SteadyClock::now() < end; let_pass(10ms))
-        ASSERT_TRUE(locks_.try_lock("k", reading(patient)));
+        ASSERT_TRUE(locks_.try_lock("k", reading(patient)).was_free());
     EXPECT_EQ(server_.executed("subscribe"), 0U) << "a reader has waited";
 }
 
@@ -273,11 +274,11 @@ TEST_F(SharedTurns, killed_writer_refuses_no_reader_that_tries) {
         return server_.cli({"HVALS", "waiters-alive:{lock:k}"}).find("listens") != std::string::npos;
     };
     ASSERT_TRUE(poll_until(listens, in_the_end));
-    EXPECT_FALSE(locks_.try_lock("k", {.shared = true}));
+    EXPECT_FALSE(locks_.try_lock("k", {.shared = true}).was_free());
     link.refuse();
     link.cut();
     ASSERT_TRUE(channels_reach(server_, 0));
-    EXPECT_TRUE(locks_.try_lock("k", {.shared = true}));
+    EXPECT_TRUE(locks_.try_lock("k", {.shared = true}).was_free());
 }
 
 TEST_F(SharedTurns, full_semaphore_says_so) {

@@ -57,7 +57,7 @@ TEST(Transport, connects_again_without_a_word_when_the_server_closed_an_idle_con
                std::string::npos;
     };
     ASSERT_TRUE(poll_until([&] { return !clients(); }, 10s));
-    EXPECT_TRUE(locks.try_lock("k"));
+    EXPECT_TRUE(locks.try_lock("k").was_free());
     ASSERT_TRUE(poll_until([&] { return !clients(); }, 10s));
     EXPECT_TRUE(locks.release(token));
 }
@@ -74,7 +74,8 @@ TEST(Transport, keeps_every_limit_on_a_link_that_has_gone_silent_also_after_it_c
     relay.hold(Way::both);
     const auto expect_try_fails_in_time = [&] {
         std::error_code error;
-        EXPECT_LT(time_of([&] { EXPECT_FALSE(locks.try_lock("other", {}, error)); }), limit + slack);
+        EXPECT_LT(time_of([&] { EXPECT_FALSE(locks.try_lock("other", {}, error).was_free()); }),
+                  limit + slack);
         EXPECT_TRUE(error == Errc::maybe_executed || error == Errc::unreachable) << error.message();
     };
     expect_try_fails_in_time();
@@ -94,7 +95,7 @@ std::chrono::nanoseconds time_to_handle(std::string_view key) {
     const ReservedPort nobody;
     auto to_nobody = client(scheme() + "127.0.0.1:" + std::to_string(nobody.number()));
     std::error_code error;
-    const auto handling = time_of([&] { EXPECT_FALSE(to_nobody.try_lock(key, {}, error)); });
+    const auto handling = time_of([&] { EXPECT_FALSE(to_nobody.try_lock(key, {}, error).was_free()); });
     EXPECT_TRUE(error == Errc::unreachable) << error.message();
     return handling;
 }
@@ -110,7 +111,7 @@ TEST(Transport, keeps_its_limit_though_nothing_can_be_written_any_more) {
     warm_up(locks);
     relay.hold(Way::to_server);
     std::error_code error;
-    const auto took = time_of([&] { EXPECT_FALSE(locks.try_lock(large, {}, error)); });
+    const auto took = time_of([&] { EXPECT_FALSE(locks.try_lock(large, {}, error).was_free()); });
     EXPECT_TRUE(error == Errc::maybe_executed) << repeat_if_stalled(500ms) << error.message();
     EXPECT_LT(took, limit + 4 * handling + slack);
 }
@@ -133,9 +134,9 @@ TEST(Transport, logs_in_and_selects_its_database_again_on_every_connection) {
     auto control = server.control();
     control.command({"SELECT", "5"});
     EXPECT_GT(control.command({"PTTL", "lock:k"}).integer(), 0);
-    EXPECT_FALSE(waiters.try_lock("k"));
+    EXPECT_FALSE(waiters.try_lock("k").was_free());
     guard.reset();
-    EXPECT_TRUE(waiters.try_lock("k", {.wait_timeout = 5s}));
+    EXPECT_TRUE(waiters.try_lock("k", {.wait_timeout = 5s}).was_free());
 }
 
 // redis/hiredis#165
@@ -150,7 +151,8 @@ TEST(Transport, takes_limits_of_any_length_at_their_word) {
     server.pause();
     for (std::size_t i = 0; i < limits.size(); ++i) {
         std::error_code error;
-        const auto took = time_of([&] { EXPECT_FALSE(clients[i].try_lock("k", {.ttl = 30s}, error)); });
+        const auto took =
+            time_of([&] { EXPECT_FALSE(clients[i].try_lock("k", {.ttl = 30s}, error).was_free()); });
         EXPECT_GE(took, limits[i].value());
         EXPECT_LT(took, limits[i].value() + slack);
     }
@@ -168,7 +170,7 @@ TEST(Transport, limit_of_a_command_does_not_cut_a_wait_short) {
             server.restart();  // without the stranger's key
         }};
         std::error_code error;
-        EXPECT_TRUE(locks.lock("k", {.ttl = 10s, .wait_timeout = 1min}, error)) << error.message();
+        EXPECT_TRUE(locks.lock("k", {.ttl = 10s, .wait_timeout = 1min}, error).was_free()) << error.message();
     });
     EXPECT_GE(took, 1s);
 }
@@ -196,7 +198,7 @@ TEST(Transport, slow_name_server_holds_nobody_beyond_the_limit_and_loses_no_lock
 TEST(Transport, tries_all_addresses_of_a_name) {
     const RedisServer server;  // on 127.0.0.1 only, and localhost may be ::1 first
     auto locks = client(scheme() + "localhost:" + std::to_string(server.port()));
-    EXPECT_TRUE(locks.try_lock("k"));
+    EXPECT_TRUE(locks.try_lock("k").was_free());
 }
 
 // redis/hiredis#118
@@ -220,14 +222,14 @@ TEST(Transport, carries_keys_of_any_bytes_and_never_confuses_two) {
     for (const auto& key : keys) {
         guards.push_back(locks.lock(key, {.ttl = ttl}));
         EXPECT_EQ(server.command({"GET", "lock:" + key}).text(), guards.back().token().token());
-        EXPECT_FALSE(others.try_lock(key));
+        EXPECT_FALSE(others.try_lock(key).was_free());
     }
     EXPECT_EQ(server.command({"DBSIZE"}).integer(), static_cast<std::int64_t>(keys.size()));
     const TimePoint first_tenures_end = SteadyClock::now() + ttl.value();
     const auto refreshed = [&](const LockGuard& guard) { return guard.valid_until() > first_tenures_end; };
     ASSERT_TRUE(poll_until([&] { return std::ranges::all_of(guards, refreshed); }, 60s));
     for (auto& guard : guards) EXPECT_TRUE(guard.release());
-    for (const auto& key : keys) EXPECT_TRUE(others.try_lock(key));
+    for (const auto& key : keys) EXPECT_TRUE(others.try_lock(key).was_free());
     EXPECT_EQ(server.cli({"DBSIZE"}), "0");
     EXPECT_THROW(static_cast<void>(locks.try_lock("")), std::invalid_argument);
 }

@@ -105,7 +105,7 @@ class UnequalClients : public ::testing::Test {
 TEST_F(UnequalClients, one_that_tries_once_gets_the_lock) {
     start_workers();
     auto locks = client(server_);
-    EXPECT_TRUE(is_served([&] { return locks.try_lock("k").has_value(); }));
+    EXPECT_TRUE(is_served([&] { return locks.try_lock("k").was_free(); }));
 }
 
 TEST_F(UnequalClients, one_that_tries_once_gets_the_lock_beside_the_threads_of_one_client) {
@@ -123,7 +123,7 @@ TEST_F(UnequalClients, one_that_tries_once_gets_the_lock_beside_the_threads_of_o
     auto locks = client(server_);
     for (int i = 0; i < 3; ++i) {
         ASSERT_TRUE(poll_until([&, before = turns.load()] { return turns > before + 2; }, in_the_end));
-        EXPECT_TRUE(is_served([&] { return locks.try_lock("k").has_value(); }));
+        EXPECT_TRUE(is_served([&] { return locks.try_lock("k").was_free(); }));
     }
 }
 
@@ -137,12 +137,13 @@ TEST_F(UnequalClients, another_library_gets_the_lock) {
 TEST_F(UnequalClients, one_without_hand_off_gets_the_lock) {
     start_workers();
     auto locks = client(server_, {.operation_timeout = 10s, .hand_off = false});
-    EXPECT_TRUE(locks.try_lock("k", {.wait_timeout = in_the_end}));
+    EXPECT_TRUE(locks.try_lock("k", {.wait_timeout = in_the_end}).was_free());
 }
 
 TEST_F(UnequalClients, one_without_the_keys_of_the_queue_gets_the_lock) {
     start_workers();
-    EXPECT_TRUE(client_without({"resetkeys", "~lock:*"}).try_lock("k", {.wait_timeout = in_the_end}));
+    EXPECT_TRUE(
+        client_without({"resetkeys", "~lock:*"}).try_lock("k", {.wait_timeout = in_the_end}).was_free());
 }
 
 TEST_F(UnequalClients, one_that_cannot_subscribe_has_a_place) {
@@ -174,7 +175,8 @@ TEST_F(UnequalClients, one_that_waits_again_has_its_old_place) {
     const LockToken held = holder.acquire("k", sleepy);
     auto locks = client(server_);
     std::error_code error;
-    while (server_.executed("zadd") == 0) ASSERT_FALSE(locks.try_lock("k", {.wait_timeout = 200ms}, error));
+    while (server_.executed("zadd") == 0)
+        ASSERT_FALSE(locks.try_lock("k", {.wait_timeout = 200ms}, error).was_free());
     ASSERT_TRUE(queue_reaches(server_, 0));
     Queued later{server_, 1};
     later[0].let_go();
@@ -225,7 +227,7 @@ TEST_F(UnequalClients, those_that_try_each_others_lock_all_get_both) {
     for (std::size_t i = 0; i < transfers_.size(); ++i) {
         start([this, i](Locks& locks, const LockOptions& options) {
             const LockGuard first = locks.lock(i % 2 == 0 ? "a" : "b", options);
-            if (locks.try_lock(i % 2 == 0 ? "b" : "a")) ++transfers_.at(i);
+            if (locks.try_lock(i % 2 == 0 ? "b" : "a").was_free()) ++transfers_.at(i);
         });
     }
     EXPECT_TRUE(all_make_transfers());
@@ -236,7 +238,7 @@ TEST_F(UnequalClients, one_that_takes_a_lock_and_tries_another_gets_both) {
     auto locks = client(server_);
     EXPECT_TRUE(is_served([&] {
         const LockGuard first = locks.lock("first", polling);
-        return locks.try_lock("k").has_value();
+        return locks.try_lock("k").was_free();
     }));
 }
 

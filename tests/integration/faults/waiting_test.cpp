@@ -176,12 +176,13 @@ TEST(Waiting, that_was_given_up_never_becomes_an_owner) {
         std::vector<std::jthread> waiters;
         for (int i = 0; i < 5; ++i) {
             waiters.emplace_back(
-                [&] { EXPECT_FALSE(locks.try_lock("k", {.ttl = 60s, .wait_timeout = 1s})); });
+                [&] { EXPECT_FALSE(locks.try_lock("k", {.ttl = 60s, .wait_timeout = 1s}).was_free()); });
         }
     }
     ASSERT_TRUE(guard.release());
     // It waits: the release may have reserved the lock for a waiter that was still leaving.
-    EXPECT_LT(time_of([&] { EXPECT_TRUE(client(server).try_lock("k", {.wait_timeout = 20s})); }), slack);
+    EXPECT_LT(time_of([&] { EXPECT_TRUE(client(server).try_lock("k", {.wait_timeout = 20s}).was_free()); }),
+              slack);
 }
 
 // redis/redis#4850

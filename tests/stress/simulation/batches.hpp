@@ -65,7 +65,7 @@ class Batches : Workload {
         client.sleep(5 * ttl());  // the last faults end
         LockOptions patient = world().lock;
         patient.wait_timeout = 10 * ttl();
-        require(client.locks().lock(name, patient, error).has_value(), "served",
+        require(client.locks().lock(name, patient, error).was_free(), "served",
                 "a guard gets no turn beside batches");
         is_over_ = true;
     }

@@ -24,11 +24,11 @@ SCENARIO("the holder dies, and nobody is locked out for longer than one TTL") {
             job.reset();  // a token releases nothing when it goes
             THEN("the others skip as long as it might be alive") {
                 world.clock.advance(29s);
-                CHECK_FALSE(world.stranger.try_lock("daily-notif"));
+                CHECK_FALSE(world.stranger.try_lock("daily-notif").was_free());
             }
             THEN("the next one runs after the TTL") {
                 world.clock.advance(30s + 1ms);
-                CHECK(world.stranger.try_lock("daily-notif"));
+                CHECK(world.stranger.try_lock("daily-notif").was_free());
             }
         }
     }
@@ -53,7 +53,7 @@ SCENARIO("the reply to the acquire is lost") {
                 CHECK(error == Errc::maybe_executed);
             }
             THEN("nobody is locked out by the orphan") {
-                CHECK(world.stranger.try_lock("checkout:42"));
+                CHECK(world.stranger.try_lock("checkout:42").was_free());
             }
         }
     }

@@ -82,9 +82,9 @@ SCENARIO("the answer to the command that took the lock is lost") {
         WHEN("the client has no time to wait") {
             std::error_code error;
             client.start([&] {
-                CHECK_FALSE(client.locks().try_lock("checkout:42", {.ttl = 1min}, error));
+                CHECK_FALSE(client.locks().try_lock("checkout:42", {.ttl = 1min}, error).was_free());
                 client.sleep(1s);
-                CHECK(world.client(1).locks().try_lock("checkout:42", {.ttl = 1min}));
+                CHECK(world.client(1).locks().try_lock("checkout:42", {.ttl = 1min}).was_free());
             });
             world.run();
             THEN("the outcome is reported as unknown, and no leftover key locks other clients out") {

@@ -434,7 +434,7 @@ TEST_CASE("a waiter does not rely on waiters whose ttl is too short for the way 
     }
     client.start([&] {
         client.sleep(1s);
-        CHECK(client.locks().try_lock("stock", {.wait_timeout = 10s}));
+        CHECK(client.locks().try_lock("stock", {.wait_timeout = 10s}).was_free());
         CHECK(simulation.now() < 2s);
     });
     simulation.run();

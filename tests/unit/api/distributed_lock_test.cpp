@@ -356,7 +356,7 @@ TEST(DistributedLock,
         << "its key may live on for a minute";
     EXPECT_EQ(bench.clock.sleepers(), 0U) << "nothing must be left to the background";
     EXPECT_TRUE(bench.locks.refresh(copy, 60s)) << "the server decides";
-    EXPECT_FALSE(bench.stranger.try_lock("k"));
+    EXPECT_FALSE(bench.stranger.try_lock("k").was_free());
 }
 
 TEST(DistributedLock, does_not_say_that_nothing_was_executed_after_an_attempt_that_may_have_been) {
@@ -431,7 +431,7 @@ TEST(DistributedLock, does_not_even_begin_when_it_was_cancelled_before) {
     std::stop_source cancel;
     cancel.request_stop();
     std::error_code error;
-    EXPECT_FALSE(bench.locks.try_lock("k", {.cancel = cancel.get_token()}, error));
+    EXPECT_FALSE(bench.locks.try_lock("k", {.cancel = cancel.get_token()}, error).was_free());
     EXPECT_EQ(error, Errc::cancelled);
     EXPECT_EQ(bench.server.command_count(), 0U);
 }
@@ -442,7 +442,7 @@ TEST(DistributedLock, tells_its_observer_everything_but_the_secret) {
     ModelBench bench;
     {
         auto guard = bench.locks.lock("k", {.ttl = 10s});
-        EXPECT_FALSE(bench.locks.try_lock("k"));
+        EXPECT_FALSE(bench.locks.try_lock("k").was_free());
     }
     bench.faults.cut_link();
     EXPECT_EQ(code_of([&] { static_cast<void>(bench.locks.try_lock("other")); }), Errc::unreachable);

@@ -79,7 +79,7 @@ TEST(LockGuard, reports_a_loss_after_timeouts_without_calling_into_the_connectio
     const auto guard = locks.lock("k", {.ttl = 3s});
     const std::stop_token lost = guard.stop_token();
     calls = 0;
-    EXPECT_FALSE(locks.try_lock("k"));
+    EXPECT_FALSE(locks.try_lock("k").was_free());
     hangs = true;
     while (!lost.stop_requested()) {
         // Only when the loss timer and the refresher sleep, so that refreshes fail before the loss.
@@ -97,7 +97,7 @@ TEST(LockGuard, keeps_the_lock_far_beyond_its_ttl) {
     for (int i = 0; i < 30; ++i) pass_to_refresh(bench, 3s);  // ten times the TTL
     EXPECT_TRUE(guard.held());
     EXPECT_FALSE(guard.stop_token().stop_requested());
-    EXPECT_FALSE(bench.stranger.try_lock("k"));
+    EXPECT_FALSE(bench.stranger.try_lock("k").was_free());
     EXPECT_TRUE(guard.release());
 }
 
@@ -153,7 +153,7 @@ TEST(LockGuard, stops_refreshing_after_the_longest_hold) {
     EXPECT_TRUE(stopped.await());
     EXPECT_LE(bench.clock.now(), start + 5s + 3s);
     bench.clock.advance(1s);
-    EXPECT_TRUE(bench.stranger.try_lock("k"));
+    EXPECT_TRUE(bench.stranger.try_lock("k").was_free());
 }
 
 // ---- losing ----
@@ -706,8 +706,8 @@ TEST(MultiLockGuard, that_is_assigned_releases_its_former_keys_and_keeps_the_new
     ModelBench bench;
     kunci::MultiLockGuard guard = bench.locks.lock_all({"a", "b"});
     guard = bench.locks.lock_all({"c", "d"});
-    EXPECT_TRUE(bench.locks.try_lock_all({"a", "b"}));
-    EXPECT_FALSE(bench.locks.try_lock("c") || bench.locks.try_lock("d"));
+    EXPECT_TRUE(bench.locks.try_lock_all({"a", "b"}).was_free());
+    EXPECT_FALSE(bench.locks.try_lock("c").was_free() || bench.locks.try_lock("d").was_free());
     EXPECT_TRUE(guard.release());
 }
 

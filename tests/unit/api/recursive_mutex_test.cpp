@@ -69,7 +69,7 @@ TEST_F(RecursiveMutex, is_another_holder_to_other_threads_clients_keys_and_guard
     EXPECT_TRUE(mutex_.held());
     EXPECT_FALSE(Mutex(bench_.stranger, "k").try_lock());
     EXPECT_FALSE(Mutex(bench_.locks, "other").held());
-    EXPECT_FALSE(bench_.locks.try_lock("k"));
+    EXPECT_FALSE(bench_.locks.try_lock("k").was_free());
 }
 
 TEST_F(RecursiveMutex, waits_without_a_limit_by_default) {

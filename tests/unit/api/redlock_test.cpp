@@ -111,7 +111,7 @@ TEST_F(RedlockOnModels, tells_what_each_server_has_said) {
     auto locks = locks_on({0, 1, 2});
     for (const std::size_t i : {0U, 1U}) servers_.at(i).command({"SET", "lock:k", "theirs"});
     std::error_code error;
-    EXPECT_FALSE(locks.lock("k", {}, error));
+    EXPECT_FALSE(locks.lock("k", {}, error).was_free());
     EXPECT_EQ(error, make_error_code(Errc::lock_held));
     try {
         static_cast<void>(locks.lock("k"));
@@ -179,7 +179,7 @@ TEST(RedlockInASplitVote, gets_out_of_its_own_way_though_the_background_is_slow)
     }
     Redlock locks{std::move(servers), clock};
     std::error_code error;
-    EXPECT_TRUE(locks.lock("k", {.auto_refresh = false}, error)) << error.message();
+    EXPECT_TRUE(locks.lock("k", {.auto_refresh = false}, error).was_free()) << error.message();
 }
 
 TEST(DistributedLockErrors, know_of_no_nodes) {

@@ -151,7 +151,7 @@ TEST_F(Orphans, of_an_acquire_that_was_refused_in_the_end_are_removed) {
     const auto owner = bench_.stranger.acquire("k");
     {
         const auto time = time_that_goes_on();
-        EXPECT_FALSE(bench_.locks.try_lock("k", {.ttl = ttl, .wait_timeout = 1500ms}));
+        EXPECT_FALSE(bench_.locks.try_lock("k", {.ttl = ttl, .wait_timeout = 1500ms}).was_free());
     }
     EXPECT_TRUE(bench_.stranger.release(owner));
     expect_orphan_to_be_removed(1);
@@ -179,7 +179,8 @@ TEST_F(Orphans, of_an_acquire_that_was_cancelled_are_removed) {
         cancel.request_stop();
     }};
     EXPECT_FALSE(
-        bench_.locks.lock("k", {.ttl = ttl, .wait_timeout = 10s, .cancel = cancel.get_token()}, error));
+        bench_.locks.lock("k", {.ttl = ttl, .wait_timeout = 10s, .cancel = cancel.get_token()}, error)
+            .was_free());
     EXPECT_TRUE(error == Errc::cancelled);
     canceller.join();
     EXPECT_TRUE(bench_.stranger.release(owner));
@@ -307,7 +308,7 @@ TEST_F(Orphans, do_not_lock_out_the_client_though_the_background_removes_them_at
 TEST_F(Orphans, do_not_make_a_client_ask_twice_for_what_a_stranger_holds) {
     const auto owner = bench_.stranger.acquire("k");
     const std::size_t sent = bench_.server.command_count();
-    EXPECT_FALSE(bench_.locks.try_lock("k"));
+    EXPECT_FALSE(bench_.locks.try_lock("k").was_free());
     EXPECT_EQ(bench_.server.command_count(), sent + 1);
 }
 

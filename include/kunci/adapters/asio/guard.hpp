@@ -25,7 +25,7 @@ namespace kunci {
 /// A guard is move-only. A default-constructed or moved-from guard holds nothing. It may outlive its lock client
 /// and the event loop. All member functions are thread-safe, except for moving and destruction.
 template <typename Net>
-class BasicAsyncLockGuard {
+class [[nodiscard]] BasicAsyncLockGuard {
   public:
     /// Creates a guard that holds nothing.
     BasicAsyncLockGuard() = default;

@@ -5,6 +5,7 @@
 #include <kunci/adapters/asio/multi_guard.hpp>
 #include <kunci/adapters/asio/with_lock.hpp>
 #include <kunci/async_lock_options.hpp>
+#include <kunci/detail/refused.hpp>
 #include <kunci/engine/asio/call.hpp>
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/operations.hpp>
@@ -12,7 +13,9 @@
 #include <kunci/lock_holders.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
+#include <kunci/try_result.hpp>
 
+#include <chrono>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -106,7 +109,7 @@ class BasicAsyncLockOperations {
     /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, AsyncLockGuard)`.
     template <typename Token = Throwing>
     auto lock(std::string_view key, const AsyncLockOptions& options = {}, Token&& token = {}) {
-        using Value = std::conditional_t<detail::asio::sets_error_code<Token>, std::optional<Guard>, Guard>;
+        using Value = std::conditional_t<detail::asio::sets_error_code<Token>, MaybeGuard<Guard>, Guard>;
         return launch(detail::asio::AcquireGuard<Guard, Value>{checked(key, options, {})},
                       std::forward<Token>(token));
     }
@@ -117,8 +120,8 @@ class BasicAsyncLockOperations {
     /// Without `token`, the call is for `co_await`. Handler: `void(std::error_code, std::optional<AsyncLockGuard>)`.
     template <typename Token = Throwing>
     auto try_lock(std::string_view key, const AsyncLockOptions& options = {}, Token&& token = {}) {
-        return launch(detail::asio::AcquireGuard<Guard, std::optional<Guard>>{checked(key, options,
-                                                                                      {.may_be_held = true})},
+        return launch(detail::asio::AcquireGuard<Guard, MaybeGuard<Guard>>{checked(key, options,
+                                                                                   {.may_be_held = true})},
                       std::forward<Token>(token));
     }
 
@@ -157,7 +160,7 @@ class BasicAsyncLockOperations {
     auto lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options = {},
                   Token&& token = {}) {
         using Value =
-            std::conditional_t<detail::asio::sets_error_code<Token>, std::optional<MultiGuard>, MultiGuard>;
+            std::conditional_t<detail::asio::sets_error_code<Token>, MaybeGuard<MultiGuard>, MultiGuard>;
         return launch(AcquireAll<Value>{checked(keys, options, {})}, std::forward<Token>(token));
     }
 
@@ -169,7 +172,7 @@ class BasicAsyncLockOperations {
     template <typename Token = Throwing>
     auto try_lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options = {},
                       Token&& token = {}) {
-        return launch(AcquireAll<std::optional<MultiGuard>>{checked(keys, options, {.may_be_held = true})},
+        return launch(AcquireAll<MaybeGuard<MultiGuard>>{checked(keys, options, {.may_be_held = true})},
                       std::forward<Token>(token));
     }
 
@@ -310,6 +313,20 @@ class BasicAsyncLockOperations {
 
     /// Returns the executor that the client runs on. It is empty once the event loop is being destroyed.
     [[nodiscard]] executor_type get_executor() const { return client_->executor_if_any(); }
+
+    /// \private
+    template <typename Rep, typename Period>
+    KUNCI_REFUSED_TIME typename Net::template Awaitable<Guard> lock(std::string_view,
+                                                                    std::chrono::duration<Rep, Period>,
+                                                                    auto&&...);
+    /// \private
+    template <typename Rep, typename Period>
+    KUNCI_REFUSED_TIME typename Net::template Awaitable<MaybeGuard<Guard>> try_lock(
+        std::string_view, std::chrono::duration<Rep, Period>, auto&&...);
+    /// \private
+    KUNCI_REFUSED_WORK typename Net::template Awaitable<bool> with_lock(std::string_view, auto&& work);
+    /// \private
+    KUNCI_REFUSED_WORK typename Net::template Awaitable<bool> try_with_lock(std::string_view, auto&& work);
 
   protected:
     /// \private

@@ -18,7 +18,7 @@ namespace kunci {
 /// Holds several locks on an event loop. Its name in a program is `AsyncMultiLockGuard`. The locks count as lost as
 /// soon as one of them is. What `BasicAsyncLockGuard` says of moving, threads and the destructor holds here, too.
 template <typename Net>
-class BasicAsyncMultiLockGuard {
+class [[nodiscard]] BasicAsyncMultiLockGuard {
   public:
     /// Creates a guard that holds nothing.
     BasicAsyncMultiLockGuard() = default;

@@ -5,6 +5,7 @@
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/operations.hpp>
 #include <kunci/engine/asio/pending_handler.hpp>
+#include <kunci/try_result.hpp>
 
 #include <exception>
 #include <memory>
@@ -21,9 +22,8 @@ namespace kunci::detail::asio {
 template <typename Work, typename Guard>
 inline constexpr bool makes_awaitables = std::is_invocable_v<Work&> || std::is_invocable_v<Work&, Guard&>;
 
-/// Whether the work has run, with its value if it has one.
 template <typename Value>
-[[nodiscard]] auto outcome_of(ScopeResult<Value>& result) {
+[[nodiscard]] WorkOutcome<Value> outcome_of(ScopeResult<Value>& result) {
     if constexpr (std::is_void_v<Value>) {
         return result.value.has_value();
     } else {
@@ -99,7 +99,8 @@ template <typename Net, typename Arguments, typename Work, typename Token>
             launch_optional_scope<Net>(client, std::move(arguments), std::forward<Work>(work), token));
     } else {
         const auto finish = [](ScopeResult<Value> result) {
-            return std::tuple{std::move(result.exception), result.value ? *std::move(result.value) : Value{}};
+            return std::tuple{std::move(result.exception),
+                              result.value ? static_cast<Value&&>(*result.value) : Value{}};
         };
         return launch_scope<Net, void(std::exception_ptr, Value)>(
             client, std::move(arguments), std::forward<Work>(work), finish, std::forward<Token>(token));

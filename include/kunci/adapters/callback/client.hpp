@@ -8,6 +8,7 @@
 #include <kunci/async_lock_options.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/connection/async_connection.hpp>
+#include <kunci/detail/refused.hpp>
 #include <kunci/engine/asio/operations.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/hiredis_options.hpp>
@@ -15,7 +16,9 @@
 #include <kunci/lock_holders.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
+#include <kunci/try_result.hpp>
 
+#include <chrono>
 #include <concepts>
 #include <functional>
 #include <optional>
@@ -264,13 +267,20 @@ class CallbackLockClient {
                                                      std::forward<Last>(last)...);
     }
 
+    /// \private
+    template <typename Rep, typename Period>
+    KUNCI_REFUSED_TIME void lock(std::string_view, std::chrono::duration<Rep, Period>, auto&&...);
+    /// \private
+    template <typename Rep, typename Period>
+    KUNCI_REFUSED_TIME void try_lock(std::string_view, std::chrono::duration<Rep, Period>, auto&&...);
+
   private:
     using Engine = detail::AsyncEngine;
     using AllKeys = detail::asio::AcquireAllArguments;
     template <typename Guard, typename Arguments = detail::asio::AcquireArguments>
     using Guarded = detail::asio::AcquireGuard<Guard, Guard, Arguments>;
     template <typename Guard, typename Arguments = detail::asio::AcquireArguments>
-    using MaybeGuarded = detail::asio::AcquireGuard<Guard, std::optional<Guard>, Arguments>;
+    using MaybeGuarded = detail::asio::AcquireGuard<Guard, MaybeGuard<Guard>, Arguments>;
 
     template <typename Operation, typename Result = void, typename Keys, typename... Last>
     auto acquire_as(const Keys& keys, const AsyncLockOptions& options, detail::AcquirePurpose purpose,

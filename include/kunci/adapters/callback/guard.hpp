@@ -23,7 +23,7 @@ namespace kunci {
 /// A guard is move-only. A default-constructed or moved-from guard holds nothing. It may end on any thread, and may
 /// outlive its client. All member functions are thread-safe, except for moving and destruction.
 template <bool IsMulti>
-class BasicCallbackLockGuard {
+class [[nodiscard]] BasicCallbackLockGuard {
   public:
     /// Creates a guard that holds nothing.
     BasicCallbackLockGuard() = default;

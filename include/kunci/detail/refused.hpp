@@ -1,0 +1,21 @@
+#pragma once
+
+// Declarations that only turn a usual mistake into one line from the compiler, which says what to write.
+
+/// Stands before an overload without a definition. That overload must lose against each real one.
+#define KUNCI_REFUSED(message) __attribute__((unavailable("kunci: " message)))
+
+/// Declares a function that traits such as `std::is_constructible` must find unusable. With `KUNCI_REFUSED`, g++ would
+/// report an error where a trait only asks.
+#ifdef __clang__
+#define KUNCI_DELETED(declaration, message) KUNCI_REFUSED(message) declaration;
+#else
+#define KUNCI_DELETED(declaration, message)                                                               \
+    _Pragma("GCC diagnostic push") _Pragma("GCC diagnostic ignored \"-Wc++26-extensions\"") declaration = \
+        delete ("kunci: " message);                                                                       \
+    _Pragma("GCC diagnostic pop")
+#endif
+
+#define KUNCI_REFUSED_TIME \
+    KUNCI_REFUSED("say what this time is for: write {.wait_timeout = 2s}, {.ttl = 30s}, or both")
+#define KUNCI_REFUSED_WORK KUNCI_REFUSED("the options before the work are missing; write {} for the defaults")
