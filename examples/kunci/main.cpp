@@ -44,8 +44,12 @@ using namespace kunci::command;
     ServerOptions servers = settings.servers;
     if (line.count("--operation-timeout") > 0) servers.patience = {};  // the user has said how long to wait
     servers.urls = named_urls(servers.urls, settings.url_file);
-    servers.is_default = servers.urls.empty();
-    if (servers.is_default) servers.urls = {"redis://127.0.0.1"};
+    // With a default server, each machine that lacks the variable would have a lock of its own, and run the job.
+    if (servers.urls.empty()) {
+        throw std::invalid_argument{
+            "no server is named; give --redis redis://HOST:PORT, or set KUNCI_REDIS_URL; cron and sudo do "
+            "not pass your variables on"};
+    }
     const Password password =
         settings.password_file
             ? password_in_file(*settings.password_file, "--password-file")
@@ -95,11 +99,6 @@ int start_run(RunOptions& options, const std::optional<std::string>& shell_line,
     error_output().never_block();
     if (line.count("--once-per") > 0 && !is_periodic)
         say("with --once-per 0 the job runs each time; give a period from 1s on, or leave the option out");
-    // cron and sudo drop the variable. Then each machine has a lock of its own, and all run the job.
-    if (options.servers.is_default) {
-        say("no server is named, so the lock is on " + options.servers.urls.front() +
-            ", where other machines may not see it; set KUNCI_REDIS_URL, or give --redis");
-    }
     return run(options);
 }
 

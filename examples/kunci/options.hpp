@@ -33,7 +33,6 @@ struct ServerOptions {
     std::vector<std::string> urls = {};
     ClientOptions client = {};
     HiredisOptions connection = {};  ///< Its `credentials` are for the URLs that have no password.
-    bool is_default = false;         ///< The user has named no server.
     TimeSpan patience = std::chrono::seconds{10};  ///< See `Patience`.
 };
 

@@ -32,8 +32,7 @@ namespace kunci::command {
     return urls;
 }
 
-/// Throws `std::invalid_argument` unless the file has valid URLs. An empty one must not lead to the default server,
-/// where each machine would have a lock of its own.
+/// Throws `std::invalid_argument` unless the file has valid URLs.
 [[nodiscard]] inline std::vector<std::string> urls_in_file(const SettingFile& file) {
     const std::string text = file.read("a list of URLs");
     std::vector<std::string> urls;

@@ -252,30 +252,50 @@ TEST_F(UrlFile, that_cannot_be_one_is_refused_with_the_cause) {
         "(URL 2 of 3)");
 }
 
-// In a network of its own, the default port is free and nobody else's.
-TEST(DefaultServer, is_used_with_a_warning_if_the_url_is_unset_or_empty) {
-    Program trial{{"--user", "--map-root-user", "--net", "ip", "link", "set", "lo", "up"},
-                  {.program = "unshare"}};
-    if (trial.exit_code() != 0) GTEST_SKIP() << "no namespaces here: " << trial.err();
-    const TemporaryDirectory directory;
-    const std::string script = R"(
-        ip link set lo up || exit
-        "$1" --bind 127.0.0.1 --save '' --dir "$2" >/dev/null &
-        trap "kill -9 $!" EXIT
-        fire() { "$0" run job --operation-timeout 10s "$@" -- redis-cli exists lock:job 2>&1; }
-        fire --redis redis://127.0.0.1 --wait-timeout 50s >/dev/null
-        unset KUNCI_REDIS_URL; fire
-        export KUNCI_REDIS_URL=; fire
-        KUNCI_REDIS_URL=redis://127.0.0.1; fire)";
-    const Result result =
-        result_of(Program{{"--user", "--map-root-user", "--net", "sh", "-c", script, command_path,
-                           support_detail::server_program(), directory.path()},
-                          {.program = "unshare"}});
-    const std::string warning =
-        "kunci: no server is named, so the lock is on redis://127.0.0.1, where other machines may not see "
-        "it; "
-        "set KUNCI_REDIS_URL, or give --redis\n";
-    EXPECT_EQ(result.out, warning + "1\n" + warning + "1\n1\n") << result.err;
+/// Runs `kunci` with no variable for the server but those of `variables`.
+Result kunci_with_only(const Arguments& variables, const Arguments& arguments) {
+    Arguments line{"-u", "KUNCI_REDIS_URL", "-u", "KUNCI_REDIS_URL_FILE"};
+    line.insert(line.end(), variables.begin(), variables.end());
+    line.push_back(command_path);
+    line.insert(line.end(), arguments.begin(), arguments.end());
+    return result_of(Program{line, {.program = "env"}});
+}
+
+TEST(NoServer, is_a_usage_error_of_each_subcommand_that_says_what_to_write) {
+    for (const Arguments& variables :
+         {Arguments{}, Arguments{"KUNCI_REDIS_URL="}, Arguments{"KUNCI_REDIS_URL= \t\r\n"},
+          Arguments{"KUNCI_REDIS_URL=# none yet"}, Arguments{"KUNCI_REDIS_URL=", "KUNCI_REDIS_URL_FILE="}}) {
+        for (const Arguments& arguments :
+             {run_arguments("job", {"--trouble-exit-code", "0"}, {"echo", "ran"}), Arguments{"status"},
+              Arguments{"release", "k", "--token", "t"}, Arguments{"break", "k", "--yes"},
+              Arguments{"doctor"}}) {
+            const Result result = kunci_with_only(variables, arguments);
+            EXPECT_EQ(result.exit_code, 64) << arguments.front();
+            EXPECT_EQ(result.out, "");
+            EXPECT_EQ(result.err,
+                      "kunci: no server is named; give --redis redis://HOST:PORT, or set KUNCI_REDIS_URL; "
+                      "cron and sudo do not pass your variables on\n");
+        }
+    }
+}
+
+TEST(NoServer, is_needed_for_the_help_or_the_version) {
+    for (const Arguments& arguments : {Arguments{"--help"}, Arguments{"run", "--help"},
+                                       Arguments{"--version"}, Arguments{"doctor", "--version"}}) {
+        const Result result = kunci_with_only({}, arguments);
+        EXPECT_EQ(result.exit_code, 0) << result.err;
+        EXPECT_PRED2(contains, result.out, "kunci");
+    }
+}
+
+TEST(EmptyOption, does_not_fall_back_on_the_server_of_the_variable) {
+    const RedisServer server;
+    for (const Arguments& options : {Arguments{"--redis", ""}, Arguments{"--redis", " \n"},
+                                     Arguments{"--url-file", ""}, Arguments{"--url-file", "/dev/null"}}) {
+        const Result result = kunci_on(server, run_arguments("job", options, {"echo", "ran"}));
+        EXPECT_EQ(result.exit_code, 64) << result.err;
+        EXPECT_EQ(result.out, "");
+    }
 }
 
 TEST(PeriodOfZero, runs_the_job_each_time_and_says_so) {
