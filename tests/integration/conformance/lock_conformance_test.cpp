@@ -3,12 +3,15 @@
 #include <kunci/kunci.hpp>
 
 #include "integration/conformance/lock_worlds.hpp"
+#include "support/mentions.hpp"
+#include "support/thrown_by.hpp"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <future>
 #include <memory>
 #include <optional>
 #include <stdexcept>
@@ -306,8 +309,7 @@ TEST_P(LockConformance, says_when_it_is_refused_by_its_own_guard) {
         try {
             static_cast<void>(locks.lock("k"));
         } catch (const LockAcquisitionFailed& refusal) {
-            return std::string_view{refusal.what()}.find("held by this process; locks are not reentrant") !=
-                   std::string_view::npos;
+            return std::string_view{refusal.what()}.find("held by this process") != std::string_view::npos;
         }
         ADD_FAILURE() << "granted twice";
         return false;
@@ -319,6 +321,16 @@ TEST_P(LockConformance, says_when_it_is_refused_by_its_own_guard) {
     const auto other_key = a_.lock("other");
     const auto second = b_.lock("k", {.wait_timeout = 10s});
     EXPECT_FALSE(is_said_by(a_));
+}
+
+TEST_P(LockConformance, names_another_thread_as_a_cause_when_two_threads_contend) {
+    const auto first = a_.lock("k");
+    auto second = std::async(std::launch::async, [&] {
+        return std::string{thrown_by<LockAcquisitionFailed>([&] { return a_.lock("k"); }).what()};
+    });
+    const std::string message = second.get();
+    EXPECT_TRUE(mentions(message, "another thread")) << message;
+    EXPECT_FALSE(mentions(message, "reentrant")) << message;
 }
 
 TEST_P(LockConformance, refuses_options_that_make_no_sense_before_anything_is_sent) {

@@ -120,15 +120,15 @@ TEST_P(Limits, a_step_of_the_servers_wall_clock_ends_the_lock_and_the_holder_is_
     EXPECT_EQ(stepping.copies(), 0U) << "it is not created again";
 }
 
-TEST_P(Limits, a_lock_is_not_reentrant_and_the_exception_says_so) {
+TEST_P(Limits, a_lock_is_not_reentrant_and_the_exception_names_the_outer_lock) {
     Client locks = client();
     const Guard guard = locks.lock("k");
     const LockOptions alone{.limit = 1};
     EXPECT_FALSE(locks.try_lock("k", alone));
     EXPECT_TRUE(
-        mentions(thrown_by<LockAcquisitionFailed>([&] { locks.lock("k", alone); }).what(), "not reentrant"));
+        mentions(thrown_by<LockAcquisitionFailed>([&] { locks.lock("k", alone); }).what(), "outer lock"));
     EXPECT_FALSE(
-        mentions(thrown_by<LockAcquisitionFailed>([&] { client().lock("k", alone); }).what(), "reentrant"));
+        mentions(thrown_by<LockAcquisitionFailed>([&] { client().lock("k", alone); }).what(), "outer lock"));
     EXPECT_TRUE(guard.held());
 }
 

@@ -50,7 +50,7 @@ TEST(LockLoop, explains_a_refusal_as_a_blocking_client_does) {
     const auto second = bench.start_lock("k");
     bench.settle();
     EXPECT_EQ(second->error, Errc::lock_held);
-    EXPECT_NE(words_in(second->exception).find("not reentrant; its key lives on for 7000 ms"),
+    EXPECT_NE(words_in(second->exception).find("of this caller; its key lives on for 7000 ms"),
               std::string::npos);
 }
 

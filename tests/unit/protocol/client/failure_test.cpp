@@ -77,8 +77,8 @@ TEST(FailureTest, has_no_words_for_a_refusal_unless_a_node_has_failed) {
 TEST(FailureTest, says_what_is_known_about_the_holder) {
     Verdict verdict = refused();
     EXPECT_EQ(failure_of_refusal("k", verdict, {1001us, true}, letter_of).what,
-              "kunci: cannot acquire \"k\": held by this process; locks are not reentrant; its key lives on "
-              "for 2 ms");
+              "kunci: cannot acquire \"k\": held by this process: by another thread or task, or by an outer "
+              "lock of this caller; its key lives on for 2 ms");
     verdict.holder_ttl = 5s;
     EXPECT_EQ(failure_of_refusal("k", verdict, {1s, false}, letter_of).holder_ttl, 5s);
 }

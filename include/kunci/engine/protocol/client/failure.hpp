@@ -227,7 +227,8 @@ inline constexpr std::string_view words_of_own_lock = "held by this client";
         if (!verdict.others_wait) explain("no permit is free for a limit of " + std::to_string(limit));
         if (holder.is_this_client) failure.what += "; it is also " + std::string{words_of_own_lock};
     } else if (holder.is_this_client) {
-        explain("held by this process; locks are not reentrant");
+        // A guard may move between threads, so nobody knows whether the caller itself has it.
+        explain("held by this process: by another thread or task, or by an outer lock of this caller");
     }
     if (const auto ttl = verdict.holder_ttl ? verdict.holder_ttl : holder.ttl) {
         failure.holder_ttl = std::chrono::ceil<std::chrono::milliseconds>(*ttl);
