@@ -34,7 +34,7 @@ class LockMetrics final : public kunci::Observer {
                     .Add({})},
           losses_{prometheus::BuildCounter()
                       .Name("kunci_losses_total")
-                      .Help("Locks that were lost")
+                      .Help("Locks that were lost, or may have been")
                       .Register(registry)
                       .Add({})},
           errors_{prometheus::BuildCounter()
@@ -54,8 +54,9 @@ class LockMetrics final : public kunci::Observer {
         } else if (event.ends_tenure) {
             holds_.Observe(Seconds{event.held_for}.count());
             held_.Decrement();
+            // Only a release that has found the key shows that the lock has lasted.
+            if (event.kind != Kind::released || event.is_loss()) losses_.Increment();
         }
-        if (event.is_loss()) losses_.Increment();
         if (event.is_error()) {
             const std::string kind{kunci::to_string(event.kind)};
             errors_.Add({{"event", kind}, {"error", std::string{event.error_name()}}}).Increment();
