@@ -2,6 +2,7 @@
 
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/whole_number.hpp>
+#include <kunci/testing/drawn_tokens.hpp>
 #include <kunci/testing/keyspace.hpp>
 
 #include <algorithm>
@@ -27,6 +28,7 @@ struct ServerState {
     std::string run_id;
     WallTime started_at;
     bool has_rare_gaps = true;  // false: a group leaves no gap that nobody has asked for
+    std::optional<DrawnTokens> drawn = std::nullopt;  // empty: time passes between commands
 };
 
 /// Receives what is published on a model server. The model itself has no connections.

@@ -52,15 +52,19 @@ namespace kunci::testing::detail {
     return std::max(now - reach, std::min(now + reach, ScriptWorld::checked(number)));
 }
 
-/// `draw_number` for the counter at KEYS[`key`]. Throws its errors.
+/// `draw_number` for the counter at KEYS[`key`]. Throws its errors. `is_chosen`: `least` is the token that the tenure
+/// has already, and not a time.
 [[nodiscard]] inline double draw_number(const ScriptWorld& lua, std::size_t key, double step,
-                                        ScriptWorld::Number least) {
+                                        ScriptWorld::Number least, bool is_chosen = false) {
     const Reply value = lua.try_call("get", {lua.key(key)});
     const std::string last = value.is(Reply::Kind::nil) ? "0" : value.text();
     if (last.empty() || last.find_first_not_of("0123456789") != std::string::npos)
         throw ScriptError{"ERR kunci: the fencing counter of this lock is no number"};
-    const double number = std::max(ScriptWorld::checked(least), *ScriptWorld::to_number(last) + step);
-    if (number <= constant(scripts::counter_functions, "LARGEST_NUMBER")) return std::floor(number);
+    const double given = ScriptWorld::checked(least);
+    constexpr double largest = constant(scripts::counter_functions, "LARGEST_NUMBER");
+    const double later = given <= largest ? lua.as_if_time_passed(lua.key(key), step, given) : given;
+    const double number = std::max(is_chosen ? given : later, *ScriptWorld::to_number(last) + step);
+    if (number <= largest) return std::floor(number);
     throw ScriptError{"ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1"};
 }
 
@@ -83,7 +87,8 @@ inline Reply fenced_claim_twin(const ScriptWorld& lua) {
     const bool owned = !owner.is(Reply::Kind::nil);
     if (owned && !holds(owner, lua.argument(1))) return held_by(lua, owner);
     const double now = time_of_server(lua);
-    const double number = draw_number(lua, 2, owned ? 0 : 1, proposed_number(lua, now));
+    const bool is_chosen = lua.argument(4).value_or("").empty();
+    const double number = draw_number(lua, 2, owned ? 0 : 1, proposed_number(lua, now), is_chosen);
     set_counter(lua, 2, lua.number(2) + retention_in(lua, 5), number, now);
     double left = -2;
     if (!owned) {

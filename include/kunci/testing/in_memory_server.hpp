@@ -10,11 +10,14 @@
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/testing/immediate_calls.hpp>
 #include <kunci/testing/immediate_poller.hpp>
+#include <kunci/testing/manual_clock.hpp>
 #include <kunci/testing/model_redis.hpp>
 #include <kunci/time.hpp>
 
+#include <atomic>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <initializer_list>
 #include <memory>
 #include <mutex>
@@ -31,8 +34,11 @@ namespace detail {
 /// The state that an in-memory server shares with its connections. Thread-safe.
 class SharedModel {
   public:
-    explicit SharedModel(Clock& clock) : clock_{clock}, model_{new_run_id(), wall_time(clock.now())} {
+    /// `newest_token`: the largest fencing token of all servers of `clock`, or null.
+    explicit SharedModel(Clock& clock, std::atomic<std::int64_t>* newest_token = nullptr)
+        : clock_{clock}, newest_token_{newest_token}, model_{new_run_id(), wall_time(clock.now())} {
         model_.leave_no_rare_gaps();
+        model_.keep_tokens_rising(newest_token != nullptr ? newest_token->load() : 0);
     }
 
     Outcome execute(const Command& command, Deadline deadline) {
@@ -43,8 +49,9 @@ class SharedModel {
         std::vector<std::string> arguments;
         for (std::size_t i = 0; i < command.size(); ++i) arguments.emplace_back(command[i]);
         log_.push_back(std::move(arguments));
-        return {model_.execute(command, wall_time(now)),
-                1};  // the origin is constant: there is only one server
+        Reply reply = model_.execute(command, wall_time(now));
+        share_newest_token();
+        return {std::move(reply), 1};  // the origin is constant: there is only one server
     }
 
     Reply execute_unseen(std::span<const std::string_view> arguments) {
@@ -66,6 +73,15 @@ class SharedModel {
     }
 
   private:
+    // REQUIRES: mutex_ is held.
+    void share_newest_token() {
+        if (newest_token_ == nullptr) return;
+        const std::int64_t own = model_.newest_token();
+        std::int64_t known = newest_token_->load();
+        while (known < own && !newest_token_->compare_exchange_weak(known, own)) {
+        }
+    }
+
     /// A client in real time may use a server with a `ManualClock`, which is years ahead. So a deadline belongs to the
     /// nearer of the two clocks.
     [[nodiscard]] static bool has_passed(Deadline deadline, TimePoint now) {
@@ -88,6 +104,7 @@ class SharedModel {
     }
 
     Clock& clock_;
+    std::atomic<std::int64_t>* newest_token_;
     mutable std::mutex mutex_;
     ModelRedis model_;                           // guarded by mutex_
     std::vector<std::vector<std::string>> log_;  // guarded by mutex_
@@ -134,6 +151,10 @@ class InMemoryServer {
     /// Creates an empty server. `clock` must outlive the server and all its connections. For a client without that
     /// clock, it only makes keys expire.
     explicit InMemoryServer(Clock& clock) : model_{std::make_shared<detail::SharedModel>(clock)} {}
+    /// As above. Its fencing tokens are larger than those that other servers of `clock` have given so far, even if the
+    /// clock has not moved. So it can stand for one of them after a restart.
+    explicit InMemoryServer(ManualClock& clock)
+        : model_{std::make_shared<detail::SharedModel>(clock, &clock.newest_token_)} {}
 
     /// Returns a new connection to this server.
     [[nodiscard]] InMemoryConnection connect() const { return InMemoryConnection{model_}; }

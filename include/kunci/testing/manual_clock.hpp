@@ -12,6 +12,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <mutex>
 #include <stdexcept>
@@ -21,6 +22,8 @@
 #include <vector>
 
 namespace kunci::testing {
+
+class InMemoryServer;
 
 /// A clock that moves only when a test advances it. Advancing it wakes every thread whose sleep has ended by
 /// the new time, so a test can skip hours without waiting. All members are thread-safe.
@@ -132,6 +135,8 @@ class ManualClock final : public Clock {
     }
 
   private:
+    friend class InMemoryServer;
+
     struct Sleeper {
         Wakeup* wakeup;
         TimePoint until;
@@ -228,6 +233,8 @@ class ManualClock final : public Clock {
     const std::shared_ptr<Shared> shared_ = std::make_shared<Shared>();
     std::atomic<Duration::rep> now_{start.count()};  // written under the mutex
     std::vector<Sleeper> sleepers_;                  // guarded by the mutex
+    // The largest fencing token of this clock's servers. A new one may stand for a restart, and begins above it.
+    std::atomic<std::int64_t> newest_token_{0};
 };
 
 }  // namespace kunci::testing

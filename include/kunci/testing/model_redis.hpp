@@ -10,6 +10,7 @@
 #include <kunci/testing/script_commands.hpp>
 
 #include <array>
+#include <cstdint>
 #include <span>
 #include <string>
 #include <string_view>
@@ -70,6 +71,13 @@ class ModelRedis {
     /// \private
     /// Makes readers wait only for a writer that has shown itself. On a manual clock, they would wait for ever.
     void leave_no_rare_gaps() { state_.has_rare_gaps = false; }
+
+    /// \private
+    /// Makes fencing tokens rise from above `before`, even if a counter is lost while the time stands still.
+    void keep_tokens_rising(std::int64_t before) { state_.drawn.emplace(before); }
+    /// \private
+    /// Returns the `before` for a server that takes the place of this one.
+    [[nodiscard]] std::int64_t newest_token() const { return state_.drawn ? state_.drawn->newest() : 0; }
 
   private:
     static Reply invoke(const detail::Invocation& call) {

@@ -47,6 +47,12 @@ class ScriptWorld {
     /// See `ServerState`.
     [[nodiscard]] bool has_rare_gaps() const { return call_.server.has_rare_gaps; }
 
+    /// Returns `least`, raised to where a running clock would be by now. See `DrawnTokens`.
+    [[nodiscard]] double as_if_time_passed(Value counter, double step, double least) const {
+        std::optional<DrawnTokens>& drawn = call_.server.drawn;
+        return drawn && counter ? drawn->draw(*counter, step, least) : least;
+    }
+
     /// tonumber(value)
     [[nodiscard]] static Number to_number(Value value) {
         if (!value) return std::nullopt;

@@ -72,6 +72,28 @@ TEST_CASE("hours pass in no time") {
     CHECK(simulation.now() > 9h);
 }
 
+TEST_CASE("fencing tokens rise after a flush, and after a restart without data") {
+    Simulation simulation{{.servers = 1, .likelihoods = Likelihoods::none()}};
+    auto& client = simulation.client(0);
+    std::vector<std::uint64_t> tokens;
+    const auto draw_several = [&] {
+        for (int i = 0; i < 3; ++i) {
+            const auto guard = client.locks().lock("k", {.wait_timeout = 1min, .fencing = true});
+            tokens.push_back(guard.fencing_token().value());
+        }
+    };
+    client.start([&] {
+        draw_several();
+        simulation.flush(0);
+        draw_several();
+        simulation.restart_empty(0, 0s);
+        draw_several();
+    });
+    simulation.run();
+    REQUIRE(tokens.size() == 9);
+    for (std::size_t i = 1; i < tokens.size(); ++i) CHECK(tokens[i] > tokens[i - 1]);
+}
+
 TEST_CASE("a mutex tells the threads of a simulation apart") {
     Simulation simulation{{.likelihoods = Likelihoods::none()}};
     auto& client = simulation.client(0);
