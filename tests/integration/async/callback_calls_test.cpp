@@ -1,5 +1,6 @@
 // The callback client: each callback runs once, with its result or the full error, and where the application wants it.
 #include "callback_bench.hpp"
+#include "support/standard_error.hpp"
 
 #include <memory>
 #include <stop_token>
@@ -276,6 +277,7 @@ TEST_F(CallbackPost, runs_the_callback_in_the_loop_and_only_once) {
 }
 
 TEST_F(CallbackPost, gives_no_lock_that_is_lost_or_has_expired_while_it_was_posted) {
+    const CapturedErrors errors;
     make_client(loop_.post());
     const Answer<std::optional<CallbackLockGuard>> expired;
     locks_->try_lock("expired", {.ttl = 200ms, .wait_timeout = 10s, .auto_refresh = false}, expired);
@@ -294,6 +296,7 @@ TEST_F(CallbackPost, gives_no_lock_that_is_lost_or_has_expired_while_it_was_post
     expect_loss(token, "lock:token");
     expect_loss(both, "lock:");
     EXPECT_FALSE(expired.take() || token.take() || both.take().held());
+    EXPECT_EQ(errors.text(), "");  // the callbacks have heard of it
 }
 
 TEST_F(CallbackPost, that_drops_the_function_frees_the_lock_and_the_callback) {

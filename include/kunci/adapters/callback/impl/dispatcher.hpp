@@ -4,6 +4,7 @@
 #include <kunci/client_options.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/is_locked.hpp>
+#include <kunci/detail/loss_line.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/os/condition_variable.hpp>
 #include <kunci/detail/printable.hpp>
@@ -146,6 +147,8 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     /// Call when the engine has delivered the result.
     void complete(PendingCall& call) noexcept {
         const Lock lock{mutex_};
+        if (call.has_grant() && call.tenure)
+            call.tenure->set_loss_line(LossLine::never);  // see `refuse_if_lost`
         make_ready(call);
     }
 
@@ -306,8 +309,10 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     void refuse_if_lost(PendingCall& call) {
         call.exception = client()->read([&](auto& /*engine*/) -> std::exception_ptr {
             if (call.tenure) {
-                if (call.tenure->remaining() > Duration::zero()) return nullptr;
-                return std::make_exception_ptr(call.tenure->explain_loss());
+                if (call.tenure->remaining() <= Duration::zero())
+                    return std::make_exception_ptr(call.tenure->explain_loss());
+                call.tenure->set_loss_line(LossLine::at_once);
+                return nullptr;
             }
             if (call.token->valid_until() > SteadyClock::now()) return nullptr;
             return std::make_exception_ptr(LeaseLost{"kunci: the lease of " +
