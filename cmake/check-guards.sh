@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Finds guards that have no name, and so release their lock at the end of their own expression:
+# Finds guards that have no name, and so release their lock at the end of their own expression. The compiler
+# refuses a test of such a guard, but not these:
 #
-#     if (locks.try_lock("job")) work();    co_await locks.lock("job");
+#     co_await locks.lock("job");    const auto lost = locks.lock("job").stop_token();
 #
 # Usage: check-guards.sh -p BUILD_FOLDER FILE...    with a compile_commands.json in that folder
 #        check-guards.sh FILE... -- COMPILER_FLAG...
@@ -9,10 +10,12 @@
 # It needs clang-query 14 or later (Debian and Ubuntu: clang-tools). CLANG_QUERY may name that program.
 set -euo pipefail
 
-guard='classTemplateSpecializationDecl(hasAnyName("::kunci::BasicAsyncLockGuard", "::kunci::BasicAsyncMultiLockGuard"))'
+guard='"::kunci::BasicAsyncLockGuard", "::kunci::BasicAsyncMultiLockGuard", "::kunci::BasicCallbackLockGuard"'
+guard="classTemplateSpecializationDecl(hasAnyName($guard))"
 guard="anyOf(cxxRecordDecl(hasAnyName(\"::kunci::LockGuard\", \"::kunci::MultiLockGuard\")), $guard)"
 guard="hasCanonicalType(hasDeclaration(decl($guard)))"
-optional="classTemplateSpecializationDecl(hasName(\"::std::optional\"), hasTemplateArgument(0, refersToType(qualType($guard))))"
+optional="classTemplateSpecializationDecl(hasAnyName(\"::std::optional\", \"::kunci::MaybeGuard\"),"
+optional+=" hasTemplateArgument(0, refersToType(qualType($guard))))"
 of_guard="hasType(qualType(anyOf($guard, hasCanonicalType(hasDeclaration($optional)))))"
 # Clang binds each new guard to a temporary. That is no mistake if the guard is moved on, or released by hand.
 made='cxxBindTemporaryExpr(has(callExpr(unless(callee(functionDecl(isInStdNamespace()))))))'

@@ -9,36 +9,34 @@
 #include <utility>
 #include <vector>
 
-#pragma clang diagnostic ignored "-Wdangling-gsl"  // one of the mistakes
+// Both warn of some of the mistakes.
+#pragma clang diagnostic ignored "-Wdangling-gsl"
+#pragma clang diagnostic ignored "-Wunused-result"
 
 void work();
+std::optional<kunci::LockGuard> plain_try(kunci::LockOperations& locks);
 
 void blocking_mistakes(kunci::LockOperations& locks) {
-    if (locks.try_lock("job")) work();                               // mistake
-    if (!locks.try_lock("job")) return;                              // mistake
-    if (locks.try_lock("job").has_value()) work();                   // mistake
-    if (locks.try_lock("job") != std::nullopt) work();               // mistake
     if (locks.try_lock("job")->held()) work();                       // mistake
     if (locks.lock("job").held()) work();                            // mistake
-    while (!(locks.try_lock_all({"a", "b"}))) work();                // mistake
     const std::stop_token lost = locks.lock("job").stop_token();     // mistake
     static_cast<void>(locks.lock("job"));                            // mistake
     std::ignore = locks.lock("job");                                 // mistake
     locks.try_lock("job").value();                                   // mistake
     const auto& dangling = *locks.try_lock("job");                   // mistake
     if ((*locks.try_lock("job")).held() && dangling.held()) work();  // mistake
-    if (!lost.stop_requested() && locks.try_lock("job")) work();     // mistake
+    if (!lost.stop_requested() && plain_try(locks)) work();          // mistake
 }
 
 template <typename Locks>
 void generic_mistake(Locks& locks) {
-    if (locks.try_lock("job")) work();  // mistake
+    if (locks.lock("job").held()) work();  // mistake
 }
 template void generic_mistake(kunci::LockOperations&);
 
 asio::awaitable<void> asynchronous_mistakes(kunci::AsyncLockOperations& locks) {
-    if (co_await locks.try_lock("job")) work();  // mistake
-    co_await locks.lock("job");                  // mistake
+    co_await locks.try_lock("job");  // mistake
+    co_await locks.lock("job");      // mistake
 }
 
 std::optional<kunci::LockGuard> blocking_uses(kunci::LockOperations& locks,
@@ -48,7 +46,8 @@ std::optional<kunci::LockGuard> blocking_uses(kunci::LockOperations& locks,
     if (guard && guard->held()) work();
     guard = locks.try_lock("job");
     if ((guard = locks.try_lock("job"))) work();
-    std::exchange(guard, std::nullopt);
+    static_cast<void>(std::exchange(guard, std::nullopt));
+    if (locks.try_lock("job").was_free()) work();
     const auto taken = locks.try_lock("job").value();
     const auto& extended = locks.lock("job");
     if (extended.held()) kept.push_back(locks.lock("job"));
