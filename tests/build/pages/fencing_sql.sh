@@ -26,11 +26,15 @@ expect() { # WHAT EXPECTED COMMAND...
     failures=$((failures + 1))
 }
 
-sql <<'SQL'
-CREATE TABLE accounts (id INTEGER PRIMARY KEY, fence INTEGER NOT NULL, balance INTEGER NOT NULL);
-INSERT INTO accounts VALUES (7, 0, 100), (8, 0, 500);
+column=$(grep -o 'fence BIGINT[^`]*' "$root/examples/guide/fencing.md") || fail 'the guide must have the column'
+sql <<SQL
+CREATE TABLE accounts (id INTEGER PRIMARY KEY, balance INTEGER NOT NULL, $column);
+INSERT INTO accounts (id, balance) VALUES (7, 100), (8, 500);
 SQL
 
+expect 'a holder without a token claims' 0 claim 0
+expect 'a holder without a token reads' '' read_balance 0
+expect 'a holder without a token writes' 0 write_balance 0 150
 expect 'the old holder claims' 1 claim 10
 expect 'the old holder reads' 100 read_balance 10
 expect 'the new holder claims' 1 claim 11
@@ -42,6 +46,6 @@ expect 'the old holder claims late' 0 claim 10
 expect 'the new holder claims again' 1 claim 11
 expect 'the new holder writes again' 1 write_balance 11 80
 expect 'the balance' 80 read_balance 11
-expect 'the other account' '500|0' sql <<<'SELECT balance, fence FROM accounts WHERE id = 8;'
+expect 'the other account' '500|1' sql <<<'SELECT balance, fence FROM accounts WHERE id = 8;'
 
 [ "$failures" -eq 0 ] || exit 1
