@@ -342,4 +342,13 @@ TEST_F(WithLock, writes_no_line_for_the_loss_that_it_throws) {
     EXPECT_EQ(errors.text(), "");
 }
 
+TEST_F(WithLock, writes_a_line_for_the_failed_release_that_it_does_not_throw) {
+    const CapturedErrors errors;
+    AsyncDistributedLock unobserved = loop_.client(server_.url(), {});
+    warm_up(unobserved);
+    loop_.await(
+        unobserved.with_lock("k", {.wait_timeout = 10s}, [&]() -> Task<> { co_return server_.kill(); }));
+    EXPECT_TRUE(mentions(errors.text(), "may have lost \"lock:k\""));
+}
+
 }  // namespace kunci::test::on_loop::scoped

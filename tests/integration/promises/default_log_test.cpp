@@ -45,6 +45,15 @@ TEST_P(DefaultLog, has_a_loss_that_only_the_destructor_notices) {
     EXPECT_EQ(errors_.lines(), 2) << errors_.text();
 }
 
+TEST_P(DefaultLog, has_a_crash_that_only_the_destructor_meets) {
+    Client locks = client({.heartbeat = false});
+    {
+        const Guard guard = locks.lock("k", {.ttl = 5min, .wait_timeout = 10s});
+        servers_.kill();
+    }
+    EXPECT_TRUE(gets("kunci: may have lost \"lock:k\""));
+}
+
 TEST_P(DefaultLog, lacks_healthy_locks_and_what_a_result_tells) {
     Client locks = client({.operation_timeout = 10s, .heartbeat = false});
     servers_.occupy("busy");

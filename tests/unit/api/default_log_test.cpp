@@ -84,6 +84,14 @@ TEST_F(BlockingLog, lacks_a_loss_that_with_lock_reports) {
     EXPECT_EQ(errors_.text(), "");
 }
 
+TEST_F(BlockingLog, has_the_failed_release_of_with_lock) {
+    testing::FaultPlan faults{clock_};
+    DistributedLock locks{testing::FaultyConnection{server_.connect(), faults}, clock_};
+    locks.with_lock("k", {}, [&] { faults.cut_link(); });
+    EXPECT_TRUE(mentions(errors_.text(), "may have lost \"lock:k\""));
+    EXPECT_EQ(errors_.lines(), 1);
+}
+
 TEST_F(BlockingLog, has_the_loss_of_a_guard_that_was_taken_out_of_with_lock) {
     std::optional<LockGuard> taken;
     locks_.with_lock("k", {}, [&](LockGuard& guard) { taken = std::move(guard); });

@@ -4,6 +4,7 @@
 #include <kunci/detail/os/standard_error.hpp>
 
 #include "support/own_descriptors.hpp"
+#include "support/temporary_directory.hpp"
 
 #include <gtest/gtest.h>
 #include <sys/resource.h>
@@ -93,8 +94,23 @@ TEST(OsStandardError, stays_silent_if_it_was_closed_at_first) {
 
 TEST(OsStandardError, is_no_descriptor_that_a_library_has_opened_for_itself) {
     const CapturedErrors data;
+    const StandardError earlier;
     ::fcntl(STDERR_FILENO, F_SETFD, FD_CLOEXEC);
+    EXPECT_FALSE(StandardError{}.exists() || earlier.write("a\n"));
+}
+
+TEST(OsStandardError, is_no_connection_to_a_local_server) {
+    const test::TemporaryDirectory folder;
+    sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
+    folder.file("socket").copy(address.sun_path, sizeof address.sun_path - 1);
+    const int server = ::socket(AF_UNIX, SOCK_STREAM, 0);
+    const int client = ::socket(AF_UNIX, SOCK_STREAM, 0);
+    ASSERT_EQ(::bind(server, reinterpret_cast<sockaddr*>(&address), sizeof address), 0);
+    ASSERT_EQ(::listen(server, 1), 0);
+    ASSERT_EQ(::connect(client, reinterpret_cast<sockaddr*>(&address), sizeof address), 0);
+    const StandardErrorReplaced replaced{client};
     EXPECT_FALSE(StandardError{}.exists());
+    ::close(server);
 }
 
 TEST(OsStandardError, is_no_network_socket_and_no_input) {

@@ -198,7 +198,7 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
         end();  // the server may be away, and the lock is not ours to wait for
     }
 
-    /// A failed release goes to the observer. The guard's destructor repeats it.
+    /// A failed release goes to the observer or the log. The guard's destructor repeats it.
     void release() {
         const bool has_guard = GuardAccess::tenure_of(guard_) == tenure_;
         if (!has_guard) set_loss_line(LossLine::at_once);
@@ -206,6 +206,7 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
         guard_.release(Net::bind_executor(strand_, [self = this->shared_from_this(), was_held](
                                                        typename Net::ErrorCode error, bool was_ours) {
             if (was_held && !error && !was_ours) self->note_loss();
+            if (error) self->set_loss_line(LossLine::at_once);
             self->end();
         }));
     }

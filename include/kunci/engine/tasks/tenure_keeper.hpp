@@ -78,10 +78,8 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
 
     /// `client`: that of the tenure. It is an argument, so that a lock without an observer pays no virtual call.
     void notify_released(Client& client, const protocol::Result& result) noexcept {
-        if (!result.was_ours && !result.failure) [[unlikely]] {
-            note_missing_at_release(client);
-            note_gone();
-        }
+        if (!result.was_ours) [[unlikely]]
+            note_bad_release(client, result);
         if (!client.has_observer()) return;
         const bool is_last = tenure()->take_end();
         client.notify(protocol::event_of_release(key(), result, client.clock.now() - acquired_at_, is_last));
@@ -105,12 +103,14 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
             choose_loss_line(LossLine::at_once);
     }
 
-    /// Writes the line of a loss, if one is due. REQUIRES: the mutex is not held.
+    /// Writes the line of a loss or of a failed release, if one is due. REQUIRES: the mutex is not held.
     void log_loss() noexcept try {
         Client& client = this->client();
         if (!client.log.is_on() || loss_line_.load(std::memory_order_acquire) != LossLine::at_once) return;
-        if (!was_gone() && !tenure()->was_lost()) return;
-        if (has_loss_line_.exchange(true)) return;
+        const bool is_certain = was_gone() || tenure()->was_lost();
+        if ((!is_certain && bad_release_ == BadRelease::none) || has_loss_line_.exchange(true)) return;
+        if (!is_certain)
+            return client.log.write_loss(protocol::words_of_failed_release(key()), client.clock.now());
         std::string cause = known_cause_of_loss();
         if (cause.empty()) cause = protocol::words_of(plain_cause_.load());
         client.log.write_loss(protocol::words_of_loss(key(), cause), client.clock.now());
@@ -181,7 +181,7 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     }
 
     /// Whether a release has not found the key.
-    [[nodiscard]] bool was_gone() const noexcept { return was_gone_; }
+    [[nodiscard]] bool was_gone() const noexcept { return bad_release_ == BadRelease::found_no_key; }
 
     /// Says why the last refresh of a lost tenure has failed. Empty if it has not.
     [[nodiscard]] std::string describe_last_refresh(const Locked& locked) const {
@@ -194,6 +194,8 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     }
 
   private:
+    enum class BadRelease : std::uint8_t { none, failed, found_no_key };
+
     [[nodiscard]] virtual Client& client() const = 0;
     [[nodiscard]] virtual Refresher& refresher() = 0;
     /// Has the holder told soon, if `Tenure::take_loss` says so. It runs no code of the application.
@@ -251,13 +253,14 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     }
 
     /// The line of a loss that was known before is left to `queue_loss`, which lets the stop token go first.
-    void note_gone() noexcept {
-        was_gone_ = true;
+    [[gnu::cold]] void note_bad_release(Client& client, const protocol::Result& result) noexcept {
+        if (!result.failure) note_missing_at_release(client);
+        if (!was_gone()) bad_release_ = result.failure ? BadRelease::failed : BadRelease::found_no_key;
         if (!tenure()->was_lost()) log_loss();
     }
 
     /// The heartbeat of this guard may have come too late to tell the others.
-    [[gnu::cold]] void note_missing_at_release(Client& client) const noexcept {
+    void note_missing_at_release(Client& client) const noexcept {
         Heartbeat* heartbeat = client.loss_timer().heartbeat();
         if (heartbeat == nullptr || tenure()->was_lost()) return;
         const TimePoint now = client.clock.now();
@@ -279,16 +282,19 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
 
     // This order, with the bases, gives the smallest object. There is one for each held lock.
     mutable SmallMutex mutex_;
-    std::atomic<bool> was_gone_{false};
-    std::atomic<LossLine> loss_line_{LossLine::at_once};
-    std::atomic<bool> has_loss_line_{false};
-    std::atomic<protocol::PlainCause> plain_cause_{protocol::PlainCause::missing_key};
     const TimePoint acquired_at_;
     [[no_unique_address]] mutable protocol::Tenure tenure_;
 
   protected:
     /// See `protocol::Tenure::held_until`. It may be read without the mutex.
     mutable std::atomic<TimePoint> held_until_{tenure_.held_until()};
+
+  private:
+    // Last, so that a derived class can use the padding behind them.
+    std::atomic<BadRelease> bad_release_{BadRelease::none};
+    std::atomic<LossLine> loss_line_{LossLine::at_once};
+    std::atomic<bool> has_loss_line_{false};
+    std::atomic<protocol::PlainCause> plain_cause_{protocol::PlainCause::missing_key};
 };
 
 }  // namespace kunci::detail::tasks

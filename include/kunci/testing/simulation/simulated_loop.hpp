@@ -148,6 +148,7 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
         LockToken token() override { return tenure_->token(); }
         bool was_lost() override { return was_gone_ || tenure_->was_lost(); }
         LeaseLost explain_loss() override { return tenure_->explain_loss(); }
+        void set_loss_line(kunci::detail::LossLine when) noexcept override { tenure_->set_loss_line(when); }
 
         bool release(std::error_code* error) override {
             const auto call = std::make_shared<Call>(error);

@@ -36,10 +36,17 @@ TEST(LineThrottle, lets_one_line_pass_for_each_pause_of_a_flood_and_counts_all) 
     EXPECT_FALSE(later.begins_pause);
 }
 
+TEST(LineThrottle, lets_a_line_pass_that_comes_soon_after_a_burst) {
+    LineThrottle throttle;
+    for (std::size_t i = 0; i < LineThrottle::burst + 2; ++i) static_cast<void>(throttle.admit(start));
+    EXPECT_EQ(throttle.admit(start + 1s).value().omitted, 2U);
+    EXPECT_FALSE(throttle.admit(start + 1s));
+}
+
 TEST(LineThrottle, counts_a_line_that_could_not_be_written) {
     LineThrottle throttle;
-    for (int i = 0; i < 2; ++i) throttle.note_failure(throttle.admit(start).value());
-    EXPECT_EQ(throttle.admit(start).value().omitted, 2U);
+    for (int i = 0; i < 2; ++i) throttle.note_failure(throttle.admit(start + i * 1s).value());
+    EXPECT_EQ(throttle.admit(start + 2s).value().omitted, 2U);
     EXPECT_EQ(throttle.take_omitted(), 0U);
 }
 

@@ -19,7 +19,8 @@
 
 namespace kunci::detail::protocol {
 
-/// Lets each line pass while they come singly. After a burst, one passes now and then, with the number of the others.
+/// Lets each line pass while they come singly. Of a burst, the first pass, and then one now and then. The next line
+/// that passes has the number of the others.
 class LineThrottle {
   public:
     static constexpr std::size_t burst = 8;  ///< In one second.
@@ -33,7 +34,10 @@ class LineThrottle {
 
     /// Returns nothing if the line is only counted.
     [[nodiscard]] std::optional<Pass> admit(TimePoint now) {
-        if (now < pause_ends_) {
+        // Nothing writes the count when the pause ends. So what is no part of the burst must not wait for that.
+        const bool stands_apart =
+            now >= saturating_add(std::exchange(last_at_, now), std::chrono::seconds{1});
+        if (now < pause_ends_ && !stands_apart) {
             ++omitted_;
             return std::nullopt;
         }
@@ -41,7 +45,7 @@ class LineThrottle {
             second_ends_ = saturating_add(now, std::chrono::seconds{1});
             in_this_second_ = 0;
         }
-        const bool burst_goes_on = omitted_ != 0 && now < saturating_add(pause_ends_, pause);
+        const bool burst_goes_on = omitted_ != 0 && !stands_apart;
         const bool begins_pause = ++in_this_second_ == burst || burst_goes_on;
         if (begins_pause) pause_ends_ = saturating_add(now, pause);
         return Pass{take_omitted(), begins_pause};
@@ -53,6 +57,7 @@ class LineThrottle {
     [[nodiscard]] std::size_t take_omitted() { return std::exchange(omitted_, 0); }
 
   private:
+    TimePoint last_at_ = TimePoint::min();
     TimePoint second_ends_ = TimePoint::min();
     TimePoint pause_ends_ = TimePoint::min();
     std::size_t in_this_second_ = 0;
@@ -113,6 +118,12 @@ enum class PlainCause : std::uint8_t { missing_key, ttl, max_hold, no_refresh };
     return "no refresh was answered in time, as when the process is paused";
 }
 
+/// If Redis crashes during work that is too short for a refresh, only the release shows it.
+[[nodiscard]] inline std::string words_of_failed_release(std::string_view key) {
+    return "kunci: may have lost " + printable(key) +
+           " before the work was done: its release has failed, as when the server has crashed";
+}
+
 [[nodiscard]] inline std::string words_of_outage(std::string_view key, Duration outage,
                                                  std::string_view cause) {
     return "kunci: still waiting for " + printable(key) + ", after " +
@@ -131,7 +142,7 @@ enum class PlainCause : std::uint8_t { missing_key, ttl, max_hold, no_refresh };
     std::string line = escaped(words.substr(0, longest)) + (words.size() > longest ? "..." : "");
     if (pass.omitted != 0) line += " (and " + std::to_string(pass.omitted) + " more like this)";
     if (pass.begins_pause) {
-        line += " (further ones are only counted for " + std::to_string(LineThrottle::pause.count()) + " s)";
+        line += " (further ones of this burst are only counted)";
     }
     return line + '\n';
 }
