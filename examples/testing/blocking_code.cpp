@@ -65,7 +65,7 @@ struct Tests : Fixture {
         expect(clock.await_waiters("cart"));
         expect(clock.advance_in_steps(1900ms) && clock.await_waiters("cart"));  // it still waits
         clock.advance(100ms);
-        expect(!waiter.get().has_value());  // the wait has ended without the lock
+        expect(!waiter.get().was_free());  // the wait has ended without the lock
         // [/waiting]
     }
 
@@ -77,7 +77,7 @@ struct Tests : Fixture {
         expect(clock.await_waiters("cart"));
         expect(theirs.release(holder));
         expect(clock.advance_in_steps(2s));
-        expect(waiter.get().has_value());
+        expect(waiter.get().was_free());
         // [/served]
     }
 
@@ -88,7 +88,7 @@ struct Tests : Fixture {
         auto waiter =
             std::async(std::launch::async, [&] { return ours.lock("cart", {.wait_timeout = 2s}, error); });
         expect(clock.await_waiters("cart") && clock.advance_in_steps(2s));
-        expect(!waiter.get().has_value() && error == kunci::Errc::unreachable);
+        expect(!waiter.get().was_free() && error == kunci::Errc::unreachable);
         // [/outage]
     }
 

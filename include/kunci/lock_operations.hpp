@@ -13,9 +13,10 @@
 #include <kunci/lock_holders.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
+#include <kunci/maybe_guard.hpp>
+#include <kunci/maybe_result.hpp>
 #include <kunci/multi_lock_guard.hpp>
 #include <kunci/time.hpp>
-#include <kunci/try_result.hpp>
 
 #include <chrono>
 #include <exception>
@@ -112,8 +113,8 @@ class LockOperations {
     /// `LockOptions::cancel` stops, and when `work` has ended.
     ///
     /// If the lock is lost, `LeaseLost` is thrown however the work has ended, because a part of it may have run beside
-    /// another holder. `std::rethrow_if_nested` then gives the work's exception. A failed release is only reported to
-    /// the observer, and is repeated in the background.
+    /// another holder. `std::rethrow_if_nested` then gives the work's exception. A failed release is only logged or
+    /// reported to the observer, and is repeated in the background.
     template <typename Work>
     auto with_lock(std::string_view key, const LockOptions& options, Work&& work) {
         return value_of<Work, LockGuard>(run_locked<LockGuard>(lock(key, options), options, work, nullptr));
@@ -478,7 +479,11 @@ class LockOperations {
     /// Returns null if nothing was lost. A release that fails is left to the background.
     [[nodiscard]] static detail::HeldLock* release_and_find_lost(auto& guard) {
         std::error_code error;
-        if (guard.held() && !guard.release(error) && error) guard.abandon({.has_failed = true});
+        if (guard.held() && !guard.release(error) && error) {
+            guard.abandon({.has_failed = true});
+            if (guard.find_lost() == nullptr)
+                detail::set_loss_lines(guard.tenures(), detail::LossLine::at_once);
+        }
         return guard.find_lost();
     }
 

@@ -9,7 +9,8 @@
 /// | `lock_operations.hpp`   | kunci::LockOperations   | takes, refreshes and releases locks           |
 /// | `lock_guard.hpp`        | kunci::LockGuard        | holds a lock for a scope, and reports a loss  |
 /// | `multi_lock_guard.hpp`  | kunci::MultiLockGuard   | holds several locks as one                    |
-/// | `try_result.hpp`        | kunci::MaybeGuard       | the result of a try; also kunci::MaybeResult  |
+/// | `maybe_guard.hpp`       | kunci::MaybeGuard       | the result of `try_lock()`                    |
+/// | `maybe_result.hpp`      | kunci::MaybeResult      | the result of `try_with_lock()`               |
 /// | `distributed_mutex.hpp` | kunci::DistributedMutex | one lock as a standard *TimedLockable*        |
 /// | `lock_token.hpp`        | kunci::LockToken        | one tenure as a value, for manual locking     |
 /// | `lock_options.hpp`      | kunci::LockOptions      | the TTL, waiting and refreshing               |
@@ -35,9 +36,10 @@
 #include <kunci/lock_operations.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
+#include <kunci/maybe_guard.hpp>
+#include <kunci/maybe_result.hpp>
 #include <kunci/multi_lock_guard.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
-#include <kunci/try_result.hpp>
 #include <kunci/version.hpp>
 #endif

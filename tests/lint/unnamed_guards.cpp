@@ -11,13 +11,13 @@
 
 // Both warn of some of the mistakes.
 #pragma clang diagnostic ignored "-Wdangling-gsl"
-#pragma clang diagnostic ignored "-Wunused-result"
+#pragma clang diagnostic ignored "-Wunused-value"
 
 void work();
 std::optional<kunci::LockGuard> plain_try(kunci::LockOperations& locks);
 
 void blocking_mistakes(kunci::LockOperations& locks) {
-    if (locks.try_lock("job")->held()) work();                       // mistake
+    if (plain_try(locks)->held()) work();                            // mistake
     if (locks.lock("job").held()) work();                            // mistake
     const std::stop_token lost = locks.lock("job").stop_token();     // mistake
     static_cast<void>(locks.lock("job"));                            // mistake

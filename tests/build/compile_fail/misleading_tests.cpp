@@ -60,6 +60,7 @@ void guards_without_a_name(kunci::LockOperations& locks, std::error_code& error,
     if (locks.try_lock_all({"a", "b"})) work();          // refused: has no name
     if (locks.try_lock_all({"a"}, {}, error)) work();    // refused: has no name
     if (locks.lock_all({"a"}, {}, error)) work();        // refused: has no name
+    if (locks.try_lock("k")->held()) work();             // refused: has no name
     locks.try_lock("k") ? work() : void();               // refused: has no name
 }
 

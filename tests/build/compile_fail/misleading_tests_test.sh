@@ -12,7 +12,7 @@ fail() {
     exit 1
 }
 
-"${compile[@]}" -Wall -Wextra -Wpedantic -Werror || fail 'the right forms do not compile'
+"${compile[@]}" -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Werror || fail 'the right forms do not compile'
 errors=$("${compile[@]}" -DREFUSED 2>&1 | grep ': error: ' || true)
 while IFS=: read -r number line; do
     said=$(grep -F "$source:$number:" <<<"$errors") || fail "it compiles: $line"

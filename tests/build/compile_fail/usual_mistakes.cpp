@@ -87,6 +87,8 @@ void use(kunci::LockOperations& locks, kunci::AsyncLockOperations& async, Servic
     locks.with_lock("k", [] {});
 #elif MISTAKE == 26  // the options before the work are missing
     static_cast<void>(async.try_with_lock("k", job));
+#elif MISTAKE == 27  // the work returns no bool
+    static_cast<void>(locks.try_with_lock("k", {}, [] { return std::optional<int>{}; }).value_or(false));
 #else
     service.locks->lock("k", {}, [](const auto& /*error*/, auto guard) { static_cast<void>(guard.held()); });
     const kunci::DistributedLock one{url, {.tls_ca_file = "ca.pem"}, {.label = "a"}};

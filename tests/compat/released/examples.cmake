@@ -6,8 +6,8 @@ if(KUNCI_EXAMPLES_OF_RELEASE)
     if(NOT TARGET kunci_release)
         message(FATAL_ERROR "kunci: the examples of the last release need g++, and a clone with the whole history")
     endif()
-    # These three test a guard without a name, and take the step of upgrading.md. All others are unchanged.
-    foreach(example deployment/managed_redis deployment/own_connection hot_locks/stripes)
+    # These four test a guard without a name, and take the step of upgrading.md. All others are unchanged.
+    foreach(example deployment/managed_redis deployment/own_connection hot_locks/stripes testing/blocking_code)
         set(path "${KUNCI_RELEASE_DIR}/examples/${example}.cpp")
         file(READ "${path}" text)
         string(REPLACE ").has_value()" ").was_free()" upgraded "${text}")

@@ -15,7 +15,7 @@ using AsyncCancellation = OneServer;
 TEST_F(AsyncCancellation, of_a_wait_is_reported_in_each_form) {
     occupy();
     std::optional<AsyncLockGuard> unused;
-    std::optional<std::optional<AsyncLockGuard>> empty;
+    std::optional<MaybeGuard<AsyncLockGuard>> empty;
     std::error_code error;
     Answer<AsyncLockGuard> answer;
     const Job throwing = loop_.spawn(store(locks_.lock("k", sleepy), unused));

@@ -24,7 +24,7 @@ using AsyncConnections = OneServer;
 TEST_F(AsyncConnections, a_dead_server_is_reported_as_the_blocking_client_does) {
     server_.kill();
     Locks blocking = client(server_);
-    const auto thrown = thrown_by<ConnectionError>([&] { loop_.await(locks_.lock("k")); });
+    const auto thrown = thrown_by<ConnectionError>([&] { return loop_.await(locks_.lock("k")); });
     EXPECT_EQ(thrown.code(), Errc::connection_refused);
     EXPECT_STREQ(thrown.what(), thrown_by([&] { static_cast<void>(blocking.lock("k")); }).what());
     EXPECT_TRUE(loop_.runs_dry());
@@ -117,7 +117,8 @@ TEST_F(AsyncConnections, a_password_is_sent_and_a_wrong_one_is_reported) {
     const RedisServer server{{"--requirepass", "secret"}};
     const std::string address = "@127.0.0.1:" + std::to_string(server.port());
     AsyncDistributedLock wrong = loop_.client(scheme() + ":guess" + address);
-    const auto thrown = thrown_by<ServerError>([&] { loop_.await(wrong.lock("k", {.wait_timeout = 1min})); });
+    const auto thrown =
+        thrown_by<ServerError>([&] { return loop_.await(wrong.lock("k", {.wait_timeout = 1min})); });
     EXPECT_EQ(thrown.code(), Errc::not_permitted);
     EXPECT_FALSE(mentions(thrown.what(), "guess"));
     EXPECT_TRUE(loop_.await(loop_.client(scheme() + ":secret" + address).lock("k")).held());
@@ -245,7 +246,7 @@ TEST_F(AsyncQuorum, refuses_two_addresses_of_one_server) {
     const Relay twin{servers_[0].port()};
     servers_[1].kill();
     AsyncRedlock locks = client_of({servers_[0].url(), twin.url(), servers_[1].url()});
-    EXPECT_EQ(thrown_by<Error>([&] { loop_.await(locks.lock("k", {.wait_timeout = 5s})); }).code(),
+    EXPECT_EQ(thrown_by<Error>([&] { return loop_.await(locks.lock("k", {.wait_timeout = 5s})); }).code(),
               Errc::misconfigured);
     EXPECT_TRUE(loop_.run_until([&] { return keys_on(servers_[0]) == 0; }));
 }

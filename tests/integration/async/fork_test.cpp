@@ -69,7 +69,7 @@ TEST_F(AsyncNotifiedFork, refuses_new_operations_in_the_child) {
     const LockToken token = loop_.await(locks_.acquire("token", lasting));
     in_child([&] {
         EXPECT_FALSE(loop_.await(guard.release()));
-        EXPECT_EQ(thrown_by([&] { loop_.await(locks_.lock("k")); }).code(), Errc::misconfigured);
+        EXPECT_EQ(thrown_by([&] { return loop_.await(locks_.lock("k")); }).code(), Errc::misconfigured);
         EXPECT_EQ(thrown_by([&] { loop_.await(locks_.with_lock("k", {}, yield())); }).code(),
                   Errc::misconfigured);
         EXPECT_EQ(thrown_by([&] { loop_.await(locks_.refresh(token, 1h)); }).code(), Errc::misconfigured);
@@ -97,7 +97,7 @@ TEST_F(AsyncNotifiedFork, lets_a_daemon_use_a_client_that_its_parent_has_only_ma
     in_child([&] {
         AsyncLockGuard guard = loop_.await(locks_.lock("k", lasting));
         EXPECT_TRUE(guard.held());
-        EXPECT_EQ(thrown_by([&] { loop_.await(locks_.lock("k")); }).code(), Errc::lock_held);
+        EXPECT_EQ(thrown_by([&] { return loop_.await(locks_.lock("k")); }).code(), Errc::lock_held);
         EXPECT_TRUE(loop_.await(guard.release()));
     });
     EXPECT_TRUE(loop_.await(locks_.lock("k")).held());

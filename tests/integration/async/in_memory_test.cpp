@@ -59,7 +59,7 @@ TEST_F(AsyncInMemory, a_deleted_key_cancels_the_work) {
 
 TEST_F(AsyncInMemory, a_cut_link_is_an_outage) {
     faults_.cut_link();
-    EXPECT_EQ(thrown_by([&] { loop_.await(locks_.lock("k")); }).code(), Errc::unreachable);
+    EXPECT_EQ(thrown_by([&] { return loop_.await(locks_.lock("k")); }).code(), Errc::unreachable);
     faults_.mend_link();
     EXPECT_TRUE(loop_.await(locks_.lock("k")).held());
 }

@@ -37,7 +37,7 @@ TEST_F(AsyncOperations, lock_gives_a_guard_that_holds_until_its_release) {
 TEST_F(AsyncOperations, a_held_lock_throws_what_the_blocking_client_throws) {
     occupy();
     try {
-        loop_.await(locks_.lock("k"));
+        static_cast<void>(loop_.await(locks_.lock("k")));
         ADD_FAILURE() << "the lock was granted twice";
     } catch (const LockAcquisitionFailed& failure) {
         EXPECT_EQ(failure.attempts(), 1U);
@@ -46,7 +46,7 @@ TEST_F(AsyncOperations, a_held_lock_throws_what_the_blocking_client_throws) {
     server_.command({"PERSIST", "lock:k"});  // the texts then have no time in them
     Locks blocking = client(server_);
     const auto expected = thrown_by([&] { static_cast<void>(blocking.lock("k")); });
-    EXPECT_STREQ(thrown_by<LockAcquisitionFailed>([&] { loop_.await(locks_.lock("k")); }).what(),
+    EXPECT_STREQ(thrown_by<LockAcquisitionFailed>([&] { return loop_.await(locks_.lock("k")); }).what(),
                  expected.what());
     EXPECT_STREQ(thrown_by<LockAcquisitionFailed>([&] { loop_.await(locks_.acquire("k")); }).what(),
                  expected.what());
@@ -84,7 +84,7 @@ TEST_F(AsyncOperations, a_server_error_is_a_failure_in_every_form) {
     AsyncLockGuard guard = loop_.await(locks_.lock("g"));
     const Demoted replica{server_};
     Locks blocking = client(server_);
-    EXPECT_STREQ(thrown_by<ServerError>([&] { loop_.await(locks_.try_lock("k")); }).what(),
+    EXPECT_STREQ(thrown_by<ServerError>([&] { return loop_.await(locks_.try_lock("k")); }).what(),
                  thrown_by([&] { static_cast<void>(blocking.try_lock("k")); }).what());
     EXPECT_EQ(thrown_by<ServerError>([&] { loop_.await(locks_.refresh(token, 1min)); }).code(),
               Errc::read_only);

@@ -104,7 +104,7 @@ TEST_F(AsyncSeveralKeys, are_withdrawn_or_told_by_a_shutdown) {
     held = {};
     ASSERT_TRUE(loop_.ends(shutdown));
     EXPECT_FALSE(is_taken("a") || is_taken("b") || is_taken("x") || is_taken("y"));
-    EXPECT_TRUE(is_abort(thrown_by([&] { loop_.await(locks_.lock_all(keys_)); })));
+    EXPECT_TRUE(is_abort(thrown_by([&] { return loop_.await(locks_.lock_all(keys_)); })));
 }
 
 TEST_F(AsyncSeveralKeys, are_withdrawn_at_the_end_of_the_loop) {

@@ -83,7 +83,7 @@ TEST_F(AsyncShutdown, cancels_waits_and_later_acquires) {
     ASSERT_TRUE(loop_.ends(waiter));
     EXPECT_EQ(waiter.error, Errc::cancelled);
 
-    EXPECT_EQ(thrown_by([&] { loop_.await(locks_.lock("later")); }).code(), Errc::cancelled);
+    EXPECT_EQ(thrown_by([&] { return loop_.await(locks_.lock("later")); }).code(), Errc::cancelled);
     EXPECT_EQ(thrown_by([&] { loop_.await(locks_.try_acquire("later")); }).code(), Errc::cancelled);
     EXPECT_EQ(thrown_by([&] { loop_.await(locks_.with_lock("later", {}, yield())); }).code(),
               Errc::cancelled);
@@ -339,7 +339,7 @@ TEST_F(AsyncLoopEnd, a_later_operation_is_cancelled_if_its_handler_has_an_execut
     orphan_.lock("k", lasting, bind_executor(loop_.executor(), answer.handler()));
     ASSERT_TRUE(loop_.ends(answer));
     EXPECT_EQ(answer.error, Errc::cancelled);
-    EXPECT_EQ(thrown_by([&] { loop_.await(orphan_.lock("k")); }).code(), Errc::cancelled);
+    EXPECT_EQ(thrown_by([&] { return loop_.await(orphan_.lock("k")); }).code(), Errc::cancelled);
     EXPECT_EQ(thrown_by([&] { loop_.await(orphan_.with_lock("k", {}, work)); }).code(), Errc::cancelled);
 
     EXPECT_FALSE(is_taken());

@@ -93,7 +93,7 @@ TEST_F(BoostLocks, a_guard_is_refreshed_and_its_destructor_releases) {
         run_until([&] { return guard.valid_until() > first; });
     }
     const AsyncLockGuard next = lock(locks, "k", {.ttl = 1h});
-    lock(locks, "other", {.ttl = 1h});
+    static_cast<void>(lock(locks, "other", {.ttl = 1h}));
     run_until([&] { return keys() == "1"; });
 }
 
@@ -180,7 +180,7 @@ TEST_F(BoostLocks, a_cancelled_wait_has_the_code_of_asio_and_of_kunci) {
 }
 
 TEST_F(BoostLocks, a_cancellation_at_any_step_leaves_no_key) {
-    lock(locks, "connected");
+    static_cast<void>(lock(locks, "connected"));
     int cancelled = 0;
     for (int i = 0; i < 300; ++i) {
         const auto attempt = begin(locks, "k" + std::to_string(i), {.ttl = 1h});
@@ -189,13 +189,13 @@ TEST_F(BoostLocks, a_cancellation_at_any_step_leaves_no_key) {
         cancelled += *await(attempt)->error ? 1 : 0;
     }
     EXPECT_GT(cancelled, 0);
-    lock(locks, "behind all others");
+    static_cast<void>(lock(locks, "behind all others"));
     run_until([&] { return keys() == "0"; });
     EXPECT_GT(server.executed("set"), 2U);
 }
 
 TEST_F(BoostLocks, an_acquire_that_is_granted_after_its_timeout_is_released) {
-    lock(locks, "connected");
+    static_cast<void>(lock(locks, "connected"));
     run_until([&] { return keys() == "0"; });
     server.pause();
     const boost::system::error_code error = *await(begin(locks, "k", {.ttl = 1h}))->error;

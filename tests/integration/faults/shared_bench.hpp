@@ -52,7 +52,8 @@ inline const LockOptions patient{.ttl = 5min, .wait_timeout = 3 * in_the_end};
 /// Whether `ask` is refused. In a stall, a short wait may end without an answer.
 [[nodiscard]] ::testing::AssertionResult is_refused(const auto& ask) {
     try {
-        return ask() ? ::testing::AssertionFailure() << "it is granted" : ::testing::AssertionSuccess();
+        const auto granted = ask();
+        return granted ? ::testing::AssertionFailure() << "it is granted" : ::testing::AssertionSuccess();
     } catch (const ConnectionError& error) {
         return ::testing::AssertionFailure() << repeat_if_stalled(100ms) << error.what();
     }

@@ -7,6 +7,7 @@
 
 #include <gtest/gtest.h>
 
+#include <any>
 #include <optional>
 #include <sstream>
 #include <stdexcept>
@@ -20,6 +21,8 @@ TEST(MaybeGuard, says_whether_the_lock_was_free_and_gives_it_back) {
     EXPECT_FALSE(bench.locks.try_lock("k").was_free());
     const std::optional<LockGuard> busy{bench.locks.try_lock("k")};
     EXPECT_TRUE(held && !busy);
+    const auto second = bench.locks.try_lock("k").or_else([&] { return bench.locks.try_lock("second"); });
+    EXPECT_EQ(second.value().token().key(), "lock:second");
 }
 
 /// Can be made of anything, and can be true or false, as a JSON value.
@@ -49,6 +52,7 @@ TEST(MaybeResult, keeps_its_meaning_in_a_plain_optional) {
     expect_that_copies_tell_a_busy_lock_from_a_failure([] { return false; });
     expect_that_copies_tell_a_busy_lock_from_a_failure([] { return std::optional<int>{}; });
     expect_that_copies_tell_a_busy_lock_from_a_failure([] { return std::optional<bool>{}; });
+    expect_that_copies_tell_a_busy_lock_from_a_failure([] { return std::optional<std::any>{}; });
     expect_that_copies_tell_a_busy_lock_from_a_failure([] { return Greedy{0}; });
 }
 
@@ -59,6 +63,13 @@ TEST(MaybeResult, compares_as_an_optional) {
     EXPECT_TRUE(busy == std::optional<bool>{} && std::optional<bool>{} == busy &&
                 busy == MaybeResult<bool>{});
     EXPECT_FALSE(busy != std::optional<bool>{} || std::optional<bool>{} != busy);
+    EXPECT_TRUE(busy == std::optional<int>{} && std::optional<int>{} == busy);
+#if !defined(_GLIBCXX_RELEASE) || \
+    _GLIBCXX_RELEASE >= 14  // older ones cannot order what derives from an optional
+    EXPECT_TRUE(busy < failed && busy <= std::optional<bool>{} && std::optional<bool>{} >= busy &&
+                failed < true);
+    EXPECT_FALSE(std::optional<bool>{} < busy);
+#endif
 }
 
 TEST(EmptyFencingToken, has_no_number) {

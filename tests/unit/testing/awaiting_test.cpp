@@ -36,7 +36,7 @@ struct Form {
     bool hand_off;
 };
 
-using Waiter = std::shared_future<std::optional<LockGuard>>;
+using Waiter = std::shared_future<kunci::MaybeGuard<LockGuard>>;
 
 class Scene {
   public:

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/refused.hpp>
 #include <kunci/engine/asio/call.hpp>
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/operations.hpp>
@@ -25,7 +26,7 @@ namespace kunci {
 /// A guard is move-only. A default-constructed or moved-from guard holds nothing. It may outlive its lock client
 /// and the event loop. All member functions are thread-safe, except for moving and destruction.
 template <typename Net>
-class [[nodiscard]] BasicAsyncLockGuard {
+class KUNCI_KEEP_IF_AWAITED BasicAsyncLockGuard {
   public:
     /// Creates a guard that holds nothing.
     BasicAsyncLockGuard() = default;

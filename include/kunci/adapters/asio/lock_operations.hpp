@@ -12,8 +12,8 @@
 #include <kunci/error.hpp>
 #include <kunci/lock_holders.hpp>
 #include <kunci/lock_token.hpp>
+#include <kunci/maybe_guard.hpp>
 #include <kunci/time.hpp>
-#include <kunci/try_result.hpp>
 
 #include <chrono>
 #include <optional>
@@ -78,7 +78,7 @@ class BasicAsyncLockOperations {
     /// If the lock is lost, the work is cancelled or not begun, and `LeaseLost` is thrown without awaiting the release.
     /// That is so however the work has ended, because a part of it may have run beside another holder. After
     /// `shutdown()`, work that throws counts as cancelled. In both cases, `std::rethrow_if_nested` gives the work's
-    /// exception. A failed release is only reported to the observer, and is repeated in the background.
+    /// exception. A failed release is only logged or reported to the observer, and is repeated in the background.
     ///
     /// With a `std::error_code&`, the result is that of `try_with_lock()`, and any other exception of the work is still
     /// thrown. Handler: `void(std::exception_ptr, Result)`, or `void(std::exception_ptr)` for work without a result.
@@ -316,17 +316,14 @@ class BasicAsyncLockOperations {
 
     /// \private
     template <typename Rep, typename Period>
-    KUNCI_REFUSED_TIME typename Net::template Awaitable<Guard> lock(std::string_view,
-                                                                    std::chrono::duration<Rep, Period>,
-                                                                    auto&&...);
+    KUNCI_REFUSED_TIME void lock(std::string_view, std::chrono::duration<Rep, Period>, auto&&...);
     /// \private
     template <typename Rep, typename Period>
-    KUNCI_REFUSED_TIME typename Net::template Awaitable<MaybeGuard<Guard>> try_lock(
-        std::string_view, std::chrono::duration<Rep, Period>, auto&&...);
+    KUNCI_REFUSED_TIME void try_lock(std::string_view, std::chrono::duration<Rep, Period>, auto&&...);
     /// \private
-    KUNCI_REFUSED_WORK typename Net::template Awaitable<bool> with_lock(std::string_view, auto&& work);
+    KUNCI_REFUSED_WORK void with_lock(std::string_view, auto&& work);
     /// \private
-    KUNCI_REFUSED_WORK typename Net::template Awaitable<bool> try_with_lock(std::string_view, auto&& work);
+    KUNCI_REFUSED_WORK void try_with_lock(std::string_view, auto&& work);
 
   protected:
     /// \private

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/adapters/asio/guard.hpp>
+#include <kunci/detail/refused.hpp>
 #include <kunci/engine/asio/call.hpp>
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/operations.hpp>
@@ -18,7 +19,7 @@ namespace kunci {
 /// Holds several locks on an event loop. Its name in a program is `AsyncMultiLockGuard`. The locks count as lost as
 /// soon as one of them is. What `BasicAsyncLockGuard` says of moving, threads and the destructor holds here, too.
 template <typename Net>
-class [[nodiscard]] BasicAsyncMultiLockGuard {
+class KUNCI_KEEP_IF_AWAITED BasicAsyncMultiLockGuard {
   public:
     /// Creates a guard that holds nothing.
     BasicAsyncMultiLockGuard() = default;

@@ -5,7 +5,7 @@
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/operations.hpp>
 #include <kunci/engine/asio/pending_handler.hpp>
-#include <kunci/try_result.hpp>
+#include <kunci/maybe_result.hpp>
 
 #include <exception>
 #include <memory>

@@ -15,8 +15,8 @@
 #include <kunci/impl/any_options.hpp>
 #include <kunci/lock_holders.hpp>
 #include <kunci/lock_token.hpp>
+#include <kunci/maybe_guard.hpp>
 #include <kunci/time.hpp>
-#include <kunci/try_result.hpp>
 
 #include <chrono>
 #include <concepts>

@@ -3,6 +3,7 @@
 #include <kunci/adapters/asio/guard.hpp>
 #include <kunci/adapters/asio/multi_guard.hpp>
 #include <kunci/adapters/callback/impl/launch.hpp>
+#include <kunci/detail/refused.hpp>
 #include <kunci/engine/asio/operations.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/fencing_token.hpp>
@@ -23,7 +24,7 @@ namespace kunci {
 /// A guard is move-only. A default-constructed or moved-from guard holds nothing. It may end on any thread, and may
 /// outlive its client. All member functions are thread-safe, except for moving and destruction.
 template <bool IsMulti>
-class [[nodiscard]] BasicCallbackLockGuard {
+class KUNCI_KEEP_IF_AWAITED BasicCallbackLockGuard {
   public:
     /// Creates a guard that holds nothing.
     BasicCallbackLockGuard() = default;
