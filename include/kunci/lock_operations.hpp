@@ -363,9 +363,9 @@ class LockOperations {
     template <typename Rep, typename Period>
     KUNCI_REFUSED_TIME MaybeGuard<LockGuard> try_lock(std::string_view, std::chrono::duration<Rep, Period>);
     /// \private
-    KUNCI_REFUSED_WORK bool with_lock(std::string_view, auto&& work);
+    KUNCI_REFUSED_WORK bool with_lock(std::string_view /*key*/, auto&& /*work*/) { return false; }
     /// \private
-    KUNCI_REFUSED_WORK bool try_with_lock(std::string_view, auto&& work);
+    KUNCI_REFUSED_WORK bool try_with_lock(std::string_view /*key*/, auto&& /*work*/) { return false; }
 
   protected:
     /// \private

@@ -58,13 +58,9 @@ class KUNCI_KEEP_IF_AWAITED MaybeGuard : public std::optional<Guard> {
         return was_granted;
     }
 
-    /// \private
     KUNCI_NEEDS_NAME(bool has_value() const&&)
-    /// \private
     KUNCI_NEEDS_NAME(explicit operator bool() const&&)
-    /// \private
     KUNCI_NEEDS_NAME(bool operator==(std::nullopt_t none) const&&)
-    /// \private
     KUNCI_NEEDS_NAME(const Guard* operator->() const&&)
 };
 

@@ -66,7 +66,6 @@ class MaybeResult : public std::optional<Value>, detail::SecondBase<Value> {
         return static_cast<Optional&&>(*this).value_or(std::forward<Other>(otherwise));
     }
 
-    /// \private
     KUNCI_DELETED(explicit operator bool() const,
                   "this would ask whether the work has run, and not what it has returned; write .has_value() "
                   "for the first, and then test *result; for a bool, .value_or(false) does both")

@@ -2,7 +2,8 @@
 
 // Declarations that only turn a usual mistake into one line from the compiler, which says what to write.
 
-/// Stands before an overload without a definition. That overload must lose against each real one.
+/// Stands before an overload that must lose against each real one. If it takes a lambda, it needs a body, or g++ adds a
+/// second error.
 #define KUNCI_REFUSED(message) __attribute__((unavailable("kunci: " message)))
 
 /// Declares a function that traits such as `std::is_constructible` must find unusable. With `KUNCI_REFUSED`, g++ would

@@ -17,7 +17,7 @@ mapfile -t mistakes < <(sed -nE 's,^#(el)?if MISTAKE == ([0-9]+) +// ,\2 ,p' "$s
 [ ${#mistakes[@]} -eq "$(grep -c 'if MISTAKE ==' "$source")" ] || fail 'a mistake has no words'
 for each in "${mistakes[@]}"; do
     if said=$("${compile[@]}" "-DMISTAKE=${each%% *}" 2>&1); then fail "$each: it compiles"; fi
-    errors=$(grep ': error: ' <<<"$said")
+    errors=$(grep ': error: ' <<<"$said" | sort -t: -u -k1,3) # clang reports a member template twice
     [[ $errors == *"${each#* }"* && $errors != *$'\n'* ]] || fail "$each: the compiler says: $said"
 done
 

@@ -30,5 +30,6 @@ elseif(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT CMAKE_CROSSCOMPILING)  # no 
                 "-DCMAKE_CXX_COMPILER=${CMAKE_CXX_COMPILER}" "-DCMAKE_INCLUDE_PATH=${CMAKE_INCLUDE_PATH}"
                 "-DCMAKE_COMPILE_WARNING_AS_ERROR=${CMAKE_COMPILE_WARNING_AS_ERROR}" "-DKUNCI_GRPC_EXAMPLE=${KUNCI_GRPC_EXAMPLE}"
             --test-command "${CMAKE_CTEST_COMMAND}" -R "^example\\." --output-on-failure --no-tests=error)
-    set_tests_properties(released_examples.compile_and_run PROPERTIES RUN_SERIAL ON TIMEOUT 3600)  # it uses all cores
+    set_tests_properties(released_examples.compile_and_run PROPERTIES RUN_SERIAL ON TIMEOUT 3600  # it uses all cores
+        ENVIRONMENT_MODIFICATION KUNCI_TEST_HIDDEN_LOSSES=set:0)
 endif()

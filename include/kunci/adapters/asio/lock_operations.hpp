@@ -316,14 +316,16 @@ class BasicAsyncLockOperations {
 
     /// \private
     template <typename Rep, typename Period>
-    KUNCI_REFUSED_TIME void lock(std::string_view, std::chrono::duration<Rep, Period>, auto&&...);
+    KUNCI_REFUSED_TIME void lock(std::string_view /*key*/, std::chrono::duration<Rep, Period> /*time*/,
+                                 auto&&... /*last*/) {}
     /// \private
     template <typename Rep, typename Period>
-    KUNCI_REFUSED_TIME void try_lock(std::string_view, std::chrono::duration<Rep, Period>, auto&&...);
+    KUNCI_REFUSED_TIME void try_lock(std::string_view /*key*/, std::chrono::duration<Rep, Period> /*time*/,
+                                     auto&&... /*last*/) {}
     /// \private
-    KUNCI_REFUSED_WORK void with_lock(std::string_view, auto&& work);
+    KUNCI_REFUSED_WORK void with_lock(std::string_view /*key*/, auto&& /*work*/) {}
     /// \private
-    KUNCI_REFUSED_WORK void try_with_lock(std::string_view, auto&& work);
+    KUNCI_REFUSED_WORK void try_with_lock(std::string_view /*key*/, auto&& /*work*/) {}
 
   protected:
     /// \private

@@ -269,10 +269,12 @@ class CallbackLockClient {
 
     /// \private
     template <typename Rep, typename Period>
-    KUNCI_REFUSED_TIME void lock(std::string_view, std::chrono::duration<Rep, Period>, auto&&...);
+    KUNCI_REFUSED_TIME void lock(std::string_view /*key*/, std::chrono::duration<Rep, Period> /*time*/,
+                                 auto&&... /*last*/) {}
     /// \private
     template <typename Rep, typename Period>
-    KUNCI_REFUSED_TIME void try_lock(std::string_view, std::chrono::duration<Rep, Period>, auto&&...);
+    KUNCI_REFUSED_TIME void try_lock(std::string_view /*key*/, std::chrono::duration<Rep, Period> /*time*/,
+                                     auto&&... /*last*/) {}
 
   private:
     using Engine = detail::AsyncEngine;
