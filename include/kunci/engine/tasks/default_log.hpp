@@ -18,9 +18,7 @@ namespace kunci::detail::tasks {
 /// Writes to the standard error what a client without an observer would keep to itself. Thread-safe.
 class DefaultLog {
   public:
-    /// A simulation loses locks on purpose, and has its own reports.
-    explicit DefaultLog(bool has_observer)
-        : is_on_{!has_observer && standard_error_.exists() && Scheduler::current() == nullptr} {}
+    explicit DefaultLog(bool has_observer) : is_on_{!has_observer && standard_error_.exists()} {}
     DefaultLog(const DefaultLog&) = delete;
     DefaultLog& operator=(const DefaultLog&) = delete;
     ~DefaultLog() {
@@ -34,7 +32,8 @@ class DefaultLog {
         }
     }
 
-    [[nodiscard]] bool is_on() const noexcept { return is_on_; }
+    /// A simulation loses locks on purpose, and has its own reports. It may make its clients before it runs.
+    [[nodiscard]] bool is_on() const noexcept { return is_on_ && Scheduler::current() == nullptr; }
 
     // Each has a throttle of its own, so that waits crowd out no loss. REQUIRES: `is_on()`.
     void write_loss(std::string_view words, TimePoint now) noexcept { write(&Throttles::losses, words, now); }
