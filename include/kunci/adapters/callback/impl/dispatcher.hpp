@@ -147,7 +147,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     /// Call when the engine has delivered the result.
     void complete(PendingCall& call) noexcept {
         const Lock lock{mutex_};
-        if (call.has_grant() && call.tenure)
+        if (call.stage_ == Stage::running && call.has_grant() && call.tenure)
             call.tenure->set_loss_line(LossLine::never);  // see `refuse_if_lost`
         make_ready(call);
     }
