@@ -21,9 +21,9 @@ struct ClientOptions {
     /// How far the clocks of client and server may drift apart, as a fraction of the elapsed time. The lease
     /// is shortened by this fraction of the TTL. Must be at least 0 and less than 1.
     ///
-    /// The default covers two clocks that each run up to 0.5 % fast or slow. With its default settings,
-    /// chrony slews a clock by up to 8 %. On such a machine use 0.1, or set `maxslewrate 1000`.
-    double drift_factor = 0.01;
+    /// The default covers one clock that chrony corrects at its default rate, which is up to 8.3 %. To cover the client's
+    /// and the server's at once, use 0.16, or set chrony's `maxslewrate 1000`.
+    double drift_factor = detail::default_drift_factor;
 
     /// The time limit for one command, including the time to connect. Must be positive.
     ///

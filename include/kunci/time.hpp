@@ -118,6 +118,8 @@ class TimeSpan {
 namespace detail {
 /// The longest TTL allowed. It is far below what would overflow the server's clock or ours.
 inline constexpr Duration longest_ttl = std::chrono::hours{24} * 365 * 100;
+/// See `ClientOptions::drift_factor`.
+inline constexpr double default_drift_factor = 0.1;
 }  // namespace detail
 
 /// Returns `at + d`, clamped to the range of `TimePoint`.

@@ -50,7 +50,7 @@ struct LeaseTerms {
     std::uint64_t nodes_id = 0;
     /// Whole milliseconds, at least one.
     Duration ttl = std::chrono::seconds{30};
-    double drift_factor = 0.01;
+    double drift_factor = default_drift_factor;
     /// The longest that one command may take.
     Duration operation_timeout = std::chrono::seconds{1};
     bool auto_refresh = true;
