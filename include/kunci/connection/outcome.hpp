@@ -31,6 +31,9 @@ struct Fault {
     std::string message = {};
     /// The first word of the server's error if it rejected the connection. Otherwise empty.
     std::string code_word = {};
+    /// True if the server has refused a login, and the next connection may have another one, such as a fresh token.
+    /// A wait without a limit then goes on, if the server has worked before.
+    bool login_may_change = false;
 
     /// Creates a fault for a command that was certainly not sent.
     [[nodiscard]] static Fault not_sent(Errc code, std::string message, std::string code_word = {}) {

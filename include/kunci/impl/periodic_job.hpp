@@ -162,7 +162,8 @@ class PeriodicJob {
         if (const auto left = refusal.holder_ttl()) overdue_.pause = sleep_for_record(*left);
         return false;
     } catch (const Error& error) {
-        if (is_permanent(error.errc())) throw;
+        // The next try of the job's lock knows whether a refused login will pass.
+        if (is_permanent(error.errc()) && !is_refused_login(error.errc())) throw;
         return false;
     }
 

@@ -77,6 +77,8 @@ struct Verdict {
     std::size_t node = 0;
     /// True if the verdict comes from a server reply. Then `detail` does not name the server's address.
     bool in_reply = false;
+    /// With `permanent`: see `Fault::login_may_change`.
+    bool login_may_change = false;
     /// In a combined verdict of several nodes: the verdict of each node, in order. Otherwise null.
     std::shared_ptr<const std::vector<Verdict>> nodes = nullptr;
 
@@ -261,6 +263,7 @@ inline constexpr std::int64_t no_key = -2;
         const bool is_unknown_error = fault.code == Errc::server_refused && !fault.code_word.empty() &&
                                       !not_executed_error(fault.code_word);
         verdict.permanent = detail::is_permanent(fault.code) || is_unknown_error;
+        verdict.login_may_change = fault.login_may_change;
     }
     return verdict;
 }

@@ -244,7 +244,9 @@ class Connector {
         RedisUrl login = target_.url;
         if (!given.user.empty()) login.user = std::move(given.user);
         login.password = std::move(given.password);
-        return send_login(Login{login, target_.options}, session, endpoint, limit);
+        std::optional<Fault> fault = send_login(Login{login, target_.options}, session, endpoint, limit);
+        if (fault) fault->login_may_change = is_refused_login(fault->code);
+        return fault;
     }
 
     [[nodiscard]] std::optional<Fault> send_login(const Login& login, Session& session,

@@ -311,7 +311,7 @@ class Caller {
     }
     /// What is left of the attempt that has begun.
     [[nodiscard]] Duration time_for_attempt(TimePoint now) const { return saturating_until(now, ends_by_); }
-    /// Whether it goes on after its last step, which has met an unknown error.
+    /// Whether it goes on after its last step, which has met an unknown error or a refused login.
     [[nodiscard]] bool backs_off() const { return outlasts(report_); }
     [[nodiscard]] bool has_token_of_entry() const { return uses_token_of_entry(claim_); }
     [[nodiscard]] bool notifies_at_release() const { return detail::notifies_at_release(lease_.token()); }
@@ -351,11 +351,11 @@ class Caller {
         KUNCI_ASSERT(check_invariants());
     }
 
-    /// An error that kunci does not know may pass, as a used-up quota does. A leader or a standby must not end for it,
-    /// unless it has never seen the server work.
+    /// An error that kunci does not know may pass, as a used-up quota does. So may the refusal of a stale token. A leader
+    /// or a standby must not end for either, unless it has never seen the server work.
     [[nodiscard]] bool outlasts(const WaitReport& report) const {
-        return report.is_permanent() && report.verdict().code == Errc::server_refused &&
-               policy_.is_unlimited() && owner_.server_has_worked();
+        return report.is_permanent() && policy_.is_unlimited() && owner_.server_has_worked() &&
+               (report.verdict().code == Errc::server_refused || report.new_login_may_mend());
     }
     [[nodiscard]] bool is_final(const WaitReport& report) const {
         return report.is_permanent() && !outlasts(report);

@@ -1,6 +1,9 @@
 #pragma once
 
+#include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
@@ -41,6 +44,13 @@ class WaitReport {
     [[nodiscard]] bool refused() const { return refused_; }
     /// Whether waiting cannot mend the failure.
     [[nodiscard]] bool is_permanent() const { return !refused_ && verdict_.permanent; }
+    /// Whether enough nodes may work once their connections have other credentials. REQUIRES: `is_permanent()`.
+    [[nodiscard]] bool new_login_may_mend() const {
+        KUNCI_ASSERT(is_permanent());
+        if (!verdict_.nodes) return verdict_.login_may_change;
+        const auto may_work = [](const Verdict& each) { return !each.permanent || each.login_may_change; };
+        return algo::count_if(*verdict_.nodes, may_work) >= quorum_of(verdict_.nodes->size());
+    }
     [[nodiscard]] const Verdict& verdict() const { return verdict_; }
     /// How many consecutive tries had this result, not counting those that learnt nothing. 0: this wait has
     /// no result yet.
