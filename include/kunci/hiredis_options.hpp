@@ -54,14 +54,16 @@ struct HiredisOptions {
     /// read and change all traffic, and grant a lock to every client.
     bool tls_dangerously_accept_anybody = false;
 
-    /// How long a server must have been up before it is used. 0 switches the check off.
+    /// How long a server must have been up before it grants locks. 0 switches the check off.
     ///
     /// A server that restarts without its data has forgotten locks that are still valid, and would grant them
-    /// again. To prevent that, set this to the longest life of a key of any client of that server:
-    /// `LockOptions::ttl` plus `LockOptions::lock_delay`, or `LockOptions::hold_at_least` if that is longer.
+    /// again. Without this option, a grant waits until the server is 1.5 s old. That is enough for a guard that reaches the
+    /// server, but not for a `LockToken`, or for a holder that is cut off. To cover those too, set this to the longest life
+    /// of a key of any client of that server: `LockOptions::ttl` plus `LockOptions::lock_delay`, or
+    /// `LockOptions::hold_at_least` if that is longer.
     ///
-    /// Until then, commands fail with `Errc::too_young`, which is retried like any temporary error. Refreshes
-    /// fail too, so do not set this for a server that keeps its data across restarts.
+    /// Until then, commands fail with `Errc::too_young`, which is retried like any temporary error. Only refreshes
+    /// and releases pass, so a lock survives a restart that keeps its key.
     ///
     /// The server measures its uptime with its wall clock. If that clock is behind at startup and is then
     /// corrected, the server is used too early.

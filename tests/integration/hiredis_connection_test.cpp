@@ -1039,7 +1039,7 @@ TEST(Login, hears_why_a_server_closed_the_connection_before_it_was_greeted) {
     EXPECT_EQ(fault->message, "here: SELECT: ERR max number of clients reached");
 }
 
-TEST(Login, gives_a_server_the_age_that_it_has_for_certain) {
+TEST(Login, refuses_a_server_whose_info_has_no_uptime_if_min_uptime_is_set) {
     using namespace kunci::detail::redis;
     const Login login{parse_redis_url("redis://h/1"), {.min_uptime = 60s}};
     const auto refusal_of = [&](const std::string& info) {
@@ -1048,15 +1048,10 @@ TEST(Login, gives_a_server_the_age_that_it_has_for_certain) {
         EXPECT_TRUE(ScriptedServer::write(pair.theirs.fd(), "+OK\r\n$" + size + "\r\n" + info + "\r\n"));
         Session session{Stream{std::move(pair.ours)}};
         const std::optional<Fault> fault = login.exchange(session, "", within(patience));
+        EXPECT_NE(session.server_started_by.has_value(), fault.has_value());
         return fault ? make_error_code(fault->code).message() + ": " + fault->message : "";
     };
-    const std::string too_young = make_error_code(Errc::too_young).message() + ": it has been up for ";
-    const std::string rest = " s, and has no vote before 60 s (min_uptime)";
-    EXPECT_EQ(refusal_of("# Server\r\nuptime_in_seconds:61\r\n"), "");
-    EXPECT_EQ(refusal_of("# Server\r\nuptime_in_seconds:60\r\n"), too_young + "59" + rest);
-    EXPECT_EQ(refusal_of("uptime_in_seconds:0\r\n"), too_young + "0" + rest);
-    EXPECT_EQ(refusal_of("uptime_in_seconds:-9223372036854775808\r\n"), too_young + "0" + rest)
-        << "its clock was set back";
+    EXPECT_EQ(refusal_of("# Server\r\nuptime_in_seconds:7\r\n"), "");
     for (const std::string info :
          {"", "# Server\r\n", "uptime_in_seconds:\r\n", "uptime_in_seconds:61x\r\n"}) {
         EXPECT_EQ(refusal_of(info), make_error_code(Errc::misconfigured).message() +

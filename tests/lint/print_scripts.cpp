@@ -38,13 +38,15 @@ constexpr std::array all{
     Named{"shared_queue_up", scripts::shared_queue_up},
     Named{"holders", scripts::holders},
     Named{"eviction_policy", scripts::eviction_policy},
+    Named{"server_info", scripts::server_info},
     Named{"tenure_of_rest", scripts::tenure_of_rest},
     Named{"tenure_of_group", scripts::tenure_of_group},
     Named{"break_string", scripts::break_string},
     Named{"break_group", scripts::break_group},
 };
-constexpr std::size_t scripts_of_admin = 4;  // which needs a real server, and so has no twins
-static_assert(all.size() == kunci::testing::detail::script_twins.size() + scripts_of_admin,
+// Those of `LockAdmin` and `HiredisConnection` need a real server, and so have no twins.
+constexpr std::size_t scripts_without_twins = 5;
+static_assert(all.size() == kunci::testing::detail::script_twins.size() + scripts_without_twins,
               "each script needs a name here");
 
 [[nodiscard]] int write_all(const std::filesystem::path& folder) {

@@ -2,6 +2,7 @@
 #include "repetition.hpp"
 
 #include <gtest/gtest.h>
+#include <stdlib.h>
 
 #include <chrono>
 #include <cstddef>
@@ -69,6 +70,7 @@ std::__detail::__wait_result_type wait_and_acquire(const void* address,
 #endif
 
 int main(int argc, char** argv) {
+    ::setenv("KUNCI_RESTART_GRACE", "off", 0);  // as under ctest: nearly each test starts a server
     ::testing::InitGoogleTest(&argc, argv);
     auto* const failures = new kunci::test::Failures;  // GoogleTest deletes it
     ::testing::UnitTest::GetInstance()->listeners().Append(failures);

@@ -138,4 +138,10 @@ inline constexpr std::array proxy_errors{
     return std::nullopt;
 }
 
+/// Whether a question that has got this error may succeed later, for example after the server has loaded its data.
+[[nodiscard]] inline bool is_temporary_error(std::string_view error) {
+    return proxy_error(error) ||
+           not_executed_error(server_error_word(error)).value_or(Errc::acl_denied) != Errc::acl_denied;
+}
+
 }  // namespace kunci::detail

@@ -3,6 +3,7 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/error.hpp>
+#include <kunci/time.hpp>
 
 #include <cstdint>
 #include <string>
@@ -54,8 +55,9 @@ class Outcome {
     Outcome(Reply&& reply) noexcept : value_{std::move(reply)} {}  // NOLINT: implicit, as above
     /// Converts implicitly from a fault.
     Outcome(Fault fault) : value_{std::move(fault)} {}  // NOLINT: implicit, as above
-    /// Creates an outcome from a reply and its `origin()`.
-    Outcome(Reply&& reply, std::uint64_t origin) noexcept : value_{std::move(reply)}, origin_{origin} {}
+    /// Creates an outcome from a reply, its `origin()` and its `restart_grace()`.
+    Outcome(Reply&& reply, std::uint64_t origin, Duration grace = Duration::zero()) noexcept
+        : value_{std::move(reply)}, origin_{origin}, restart_grace_{grace} {}
 
     /// Returns true for a reply, including an error reply, and false for a fault.
     [[nodiscard]] bool has_reply() const noexcept { return std::holds_alternative<Reply>(value_); }
@@ -78,9 +80,14 @@ class Outcome {
     /// Sets the value that `origin()` returns.
     void set_origin(std::uint64_t origin) noexcept { origin_ = origin; }
 
+    /// Returns how much longer the server of the reply needs to be 1.5 s old. Until then it may have forgotten a holder
+    /// that does not know it yet, so a lock client takes no lock from it. 0 if the server is older, or its age is unknown.
+    [[nodiscard]] Duration restart_grace() const noexcept { return restart_grace_; }
+
   private:
     std::variant<Reply, Fault> value_;
     std::uint64_t origin_ = 0;
+    Duration restart_grace_{0};
 };
 
 }  // namespace kunci

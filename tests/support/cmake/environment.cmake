@@ -16,6 +16,9 @@ if(NOT kunci_redis_server AND kunci_redis_check_rdb)
     kunci_set_for_tests(KUNCI_TEST_REDIS_SERVER "${PROJECT_BINARY_DIR}/redis-server")
 endif()
 
+# Nearly each test starts a server, and would wait 1.5 s for its first lock. The tests of that wait switch it on.
+kunci_set_for_tests(KUNCI_RESTART_GRACE off)
+
 if(KUNCI_SANITIZE STREQUAL "thread")
     kunci_set_for_tests(TSAN_OPTIONS atexit_sleep_ms=100)  # a second otherwise, for each of hundreds of tests
 elseif(KUNCI_SANITIZE STREQUAL "address")

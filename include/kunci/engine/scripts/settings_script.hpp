@@ -24,4 +24,18 @@ return info:match('\nmaxmemory_policy:([%w-]+)') or ''
     1,
     {Reply::Kind::string, Reply::Kind::integer}};
 
+/// Reads the server's age. It is a script because a proxy may close the connection at a plain INFO. Any reply will do, since
+/// a server that does not tell its age is used all the same.
+inline constexpr Script server_info{
+    R"lua(-- KEYS: a lock, which only leads to its server; or none
+-- returns the section of INFO that has the uptime, or '' if no script may read it
+if redis.acl_check_cmd then
+  local is_known, is_allowed = pcall(redis.acl_check_cmd, 'info', 'server')
+  if is_known and not is_allowed then return '' end
+end
+local info = redis.pcall('info', 'server')
+return type(info) == 'string' and info or ''
+)lua",
+    "24b6d8c5984f94fa8ec85b11852c764743567f48", 1, ReplyKinds{}};
+
 }  // namespace kunci::detail::scripts

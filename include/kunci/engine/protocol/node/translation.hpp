@@ -289,7 +289,7 @@ class Translation {
             reply = Reply::integer(has_matched ? 1 : 0);
         }
         if (!reply) return false;
-        outcome = Outcome{*std::move(reply), outcome.origin()};
+        outcome = Outcome{*std::move(reply), outcome.origin(), outcome.restart_grace()};
         return true;
     }
 

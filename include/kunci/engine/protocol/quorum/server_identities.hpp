@@ -3,11 +3,9 @@
 #include <kunci/connection/error_phrases.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/connection/server_error.hpp>
 #include <kunci/connection/server_info.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
-#include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -40,7 +38,8 @@ class ServerIdentities {
     /// Records the outcome of `INFO server`. A server that reports no `run_id`, or denies the command to this
     /// user, counts as distinct from all others.
     void learn(NodeIndex node, const Outcome& info, TimePoint now) {
-        if (!info.has_reply() || is_temporary_error(info.reply())) return;
+        if (!info.has_reply()) return;
+        if (info.reply().is(Reply::Kind::error) && is_temporary_error(info.reply().text())) return;
         const std::string_view run_id = info_field(info.reply().text(), "run_id").value_or("");
         nodes_[node].remember(
             {info.origin(), run_id.empty() ? 0 : std::hash<std::string_view>{}(run_id) | 1U});
@@ -117,14 +116,6 @@ class ServerIdentities {
         // Newest first. Older sessions may still deliver replies.
         std::array<Session, 8> sessions;
     };
-
-    /// Whether a later `INFO server` may succeed, for example after the server has loaded its data.
-    [[nodiscard]] static bool is_temporary_error(const Reply& reply) {
-        if (!reply.is(Reply::Kind::error)) return false;
-        if (proxy_error(reply.text())) return true;
-        return not_executed_error(server_error_word(reply.text())).value_or(Errc::acl_denied) !=
-               Errc::acl_denied;
-    }
 
     /// Forgets the identities of twins if one of them is stale: that node may lead to another server by now.
     /// Both are then asked again before a lock is refused.

@@ -148,10 +148,11 @@ class Dispatcher {
                 }
                 sessions.note_reply(pipeline, reply);
                 pipeline.fill_late_reply(reply);
+                const Duration grace = pipeline.note_age(reply);
                 if (replicas_ != 0) {
-                    deliver_if_acknowledged(pipeline, std::move(reply), lock);
+                    deliver_if_acknowledged(pipeline, std::move(reply), grace, lock);
                 } else if (PendingCall* call = pipeline.take_first()) {
-                    call->settle(std::move(reply), pipeline.number, lock);
+                    call->settle(std::move(reply), pipeline.number, grace, lock);
                 }
             }
             pipeline.replies().clear();
@@ -178,13 +179,13 @@ class Dispatcher {
   private:
     /// Delivers a reply, but holds back a grant until the reply to WAIT. A refusal needs no replicas: a holder
     /// must learn of a loss even if the new master has none yet.
-    void deliver_if_acknowledged(Pipeline& pipeline, Reply&& reply, ClientLock& lock) {
+    void deliver_if_acknowledged(Pipeline& pipeline, Reply&& reply, Duration grace, ClientLock& lock) {
         if (pipeline.is_wait_first()) return end_wait(pipeline, reply, lock);
         PendingCall* call = pipeline.take_first();
         if (call == nullptr) return;
         const Command::GrantTest grants = call->command().grant_test();
-        if (grants != nullptr && grants(reply)) return pipeline.hold(*call, std::move(reply));
-        call->settle(std::move(reply), pipeline.number, lock);
+        if (grants != nullptr && grants(reply)) return pipeline.hold(*call, std::move(reply), grace);
+        call->settle(std::move(reply), pipeline.number, grace, lock);
     }
 
     void end_wait(Pipeline& pipeline, const Reply& reply, ClientLock& lock) noexcept {
@@ -256,6 +257,7 @@ class Dispatcher {
             // The thread of a late call may not have removed it yet.
             if (each.limit().has_passed(now)) return settle_late(each, now, lock);
             try {
+                if (!pipeline.age().is_settled() && !passes_age_check(pipeline, each, now, lock)) return;
                 if (replicas_ != 0 && each.command().grant_test() != nullptr) pipeline.note_grant(each);
                 each.is_asking ? add_asking(pipeline, each) : pipeline.add(each);
                 // The thread must wake earlier than it had planned.
@@ -265,6 +267,17 @@ class Dispatcher {
             }
         });
         if (replicas_ != 0) pipeline.add_wait(replicas_);
+    }
+
+    /// Returns false if it has settled the call, because the server is too young for it.
+    [[nodiscard, gnu::cold, gnu::noinline]] bool passes_age_check(Pipeline& pipeline, PendingCall& call,
+                                                                  TimePoint now, ClientLock& lock) const {
+        if (const std::optional<std::string> why = pipeline.age().refusal_of(call.command(), now)) {
+            call.settle(unsent(Errc::too_young, *why), lock);
+            return false;
+        }
+        pipeline.ask_age_before(call.command());
+        return true;
     }
 
     /// Without memory the pipeline breaks, because an ASKING on its own would count for another command.

@@ -135,8 +135,9 @@ class PendingCall {
     /// will check by itself then.
     virtual bool notify(ClientLock& lock) noexcept = 0;
 
-    void settle(Reply&& reply, std::uint64_t origin, ClientLock& lock) noexcept {
-        outcome_.emplace(std::move(reply), origin);
+    /// See `Outcome` for `origin` and `grace`.
+    void settle(Reply&& reply, std::uint64_t origin, Duration grace, ClientLock& lock) noexcept {
+        outcome_.emplace(std::move(reply), origin, grace);
         on_settled(lock);
     }
     void settle(const Fault& fault, ClientLock& lock) noexcept {
@@ -149,8 +150,8 @@ class PendingCall {
     }
 
     /// Stores a reply that counts only once replicas have the command. `confirm()` or a fault settles the call.
-    void hold(Reply&& reply, std::uint64_t origin) noexcept {
-        outcome_.emplace(std::move(reply), origin);
+    void hold(Reply&& reply, std::uint64_t origin, Duration grace) noexcept {
+        outcome_.emplace(std::move(reply), origin, grace);
         clear_reply_deadline();
     }
     /// REQUIRES: the call is not settled.

@@ -11,6 +11,7 @@
 #include <kunci/engine/redis/client/pending_call.hpp>
 #include <kunci/engine/redis/client/replica_wait.hpp>
 #include <kunci/engine/redis/client/reply_check.hpp>
+#include <kunci/engine/redis/connect/server_age.hpp>
 #include <kunci/engine/redis/connect/session.hpp>
 #include <kunci/engine/redis/net/idle_link.hpp>
 #include <kunci/engine/redis/net/socket.hpp>
@@ -40,8 +41,8 @@ namespace kunci::detail::redis {
 class Pipeline {
   public:
     /// `connecting` is the time it took to establish the session.
-    Pipeline(std::unique_ptr<Session> session, TimePoint now, Duration connecting)
-        : session_{std::move(session)}, connecting_{connecting}, made_at_{now}, used_at_{now} {}
+    Pipeline(std::unique_ptr<Session> session, TimePoint now, Duration connecting, const ServerAge& age = {})
+        : session_{std::move(session)}, age_{age}, connecting_{connecting}, made_at_{now}, used_at_{now} {}
     Pipeline(const Pipeline&) = delete;
     Pipeline& operator=(const Pipeline&) = delete;
     /// Sends the remaining commands as far as the socket has room, and closes the session.
@@ -172,6 +173,26 @@ class Pipeline {
         return pending_[answered_].begins_at < sent_;
     }
 
+    // ---- the age of the server --------------------------------------------------------------------------
+
+    [[nodiscard]] const ServerAge& age() const noexcept { return age_; }
+
+    /// Call it before `add()`, unless the age is settled. Appends the question for the age, if `next` needs that.
+    void ask_age_before(const Command& next) {
+        const std::optional<Command> question = age_.question_before(next);
+        if (!question) return;
+        add(*question);
+        age_.note_asked(first_number_ + pending_.size() - 1);
+    }
+
+    /// Call with the reply to the oldest command in flight. Returns its `Outcome::restart_grace()`.
+    [[nodiscard]] Duration note_age(const Reply& reply) {
+        KUNCI_ASSERT(in_flight() != 0);
+        if (age_.is_settled() && !reply.is(Reply::Kind::error)) [[likely]]
+            return Duration::zero();
+        return age_.note_reply(first_number_ + answered_, reply, SteadyClock::now());
+    }
+
     // ---- waiting for replicas; see `ReplicaWait` -------------------------------------------------------
 
     /// Call it before `add()`, for a command that may grant a lock.
@@ -200,10 +221,10 @@ class Pipeline {
     }
 
     /// Holds a call from `take_first()` until `settle_held()`.
-    void hold(PendingCall& call, Reply&& reply) {
+    void hold(PendingCall& call, Reply&& reply, Duration grace = Duration::zero()) {
         KUNCI_ASSERT(call.pipeline() == this && !is_awaited(call));
         replica_wait_.hold(call);
-        call.hold(std::move(reply), number);
+        call.hold(std::move(reply), number, grace);
         ++awaited_;
         KUNCI_ASSERT(check_invariants());
     }
@@ -434,11 +455,11 @@ class Pipeline {
         return index >= answered_ && index < pending_.size() && pending_[index].call == &call;
     }
 
-    /// Whether a command is in flight for whose reply no caller waits. A WAIT does not count.
+    /// Whether a command is in flight for whose reply no caller waits. A WAIT does not count, nor does the question for the age.
     [[nodiscard]] bool has_abandoned() const noexcept {
-        if (!replica_wait_.number()) [[likely]]
-            return in_flight() != awaited_;
-        return in_flight() - 1 != awaited_ - replica_wait_.held().size();
+        const bool is_asking_age = age_.question() >= first_number_ + answered_;
+        const std::size_t own = (replica_wait_.number() ? 1U : 0U) + (is_asking_age ? 1U : 0U);
+        return in_flight() - own != awaited_ - replica_wait_.held().size();
     }
 
     /// A command is "risky" if it may do harm when it arrives late. That is any but a release, which is urgent and
@@ -544,6 +565,7 @@ class Pipeline {
     }
 
     std::unique_ptr<Session> session_;
+    ServerAge age_;
     Duration connecting_;
     TimePoint made_at_;
     TimePoint used_at_;  // when a command was last added

@@ -10,6 +10,7 @@
 #include <kunci/engine/redis/connect/login.hpp>
 #include <kunci/engine/redis/connect/master_finder.hpp>
 #include <kunci/engine/redis/connect/route.hpp>
+#include <kunci/engine/redis/connect/server_age.hpp>
 #include <kunci/engine/redis/connect/session.hpp>
 #include <kunci/engine/redis/net/backoff.hpp>
 #include <kunci/engine/redis/net/idle_link.hpp>
@@ -123,7 +124,9 @@ class Sessions {
   public:
     /// See `Route`.
     Sessions(const Target& target, MasterFinder* finder)
-        : route_{target, finder}, connect_time_{Connector::extra_time(target)} {}
+        : route_{target, finder},
+          connect_time_{Connector::extra_time(target)},
+          age_terms_{target.has_restart_grace, checked_min_uptime(target.options), target.url.is_cluster()} {}
 
     /// The connector, for the server's address and the meaning of its refusals. Does not need the mutex.
     [[nodiscard]] const Connector& server() const noexcept { return route_.connector(); }
@@ -316,7 +319,8 @@ class Sessions {
 
     void open(std::unique_ptr<Session> session, TimePoint now) {
         const Duration connecting = now - route_.connector().began_at();
-        pipelines_.push_back(std::make_unique<Pipeline>(std::move(session), now, connecting));
+        const ServerAge age{age_terms_, session->server_started_by};
+        pipelines_.push_back(std::make_unique<Pipeline>(std::move(session), now, connecting, age));
         current_ = pipelines_.back().get();
         current_->number = ++opened_;
         current_->replaced = route_.replaced();
@@ -326,6 +330,7 @@ class Sessions {
     Route route_;  // owned by the connecting thread, except for its thread-safe members
     Outage outage_;
     ConnectTime connect_time_;
+    const ServerAge::Terms age_terms_;
     bool connecting_ = false;
     bool network_forgets_ = false;
     TimePoint keep_despite_missing_replicas_until_ = TimePoint::min();

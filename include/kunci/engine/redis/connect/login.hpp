@@ -5,10 +5,9 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
-#include <kunci/connection/server_info.hpp>
 #include <kunci/detail/saved_text.hpp>
-#include <kunci/detail/whole_number.hpp>
 #include <kunci/engine/redis/connect/reply_parser.hpp>
+#include <kunci/engine/redis/connect/server_age.hpp>
 #include <kunci/engine/redis/connect/session.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/reply_parts.hpp>
@@ -18,10 +17,7 @@
 #include <kunci/time.hpp>
 #include <kunci/url/redis_url.hpp>
 
-#include <algorithm>
-#include <chrono>
 #include <cstddef>
-#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -74,15 +70,6 @@ inline constexpr std::string_view trying_wait = "WAIT for acknowledged_by";
     return server_error_word(text) == "NOREPLICAS";
 }
 
-/// Returns a lower bound of the server's uptime from its INFO reply, or nothing if the reply has no valid
-/// uptime.
-[[nodiscard]] inline std::optional<std::chrono::seconds> least_uptime(std::string_view info) {
-    const auto told = whole_number<std::int64_t>(info_field(info, "uptime_in_seconds").value_or(""));
-    if (!told) return std::nullopt;
-    // Redis subtracts two times in whole seconds: from 0.9 to 2.0 it counts two.
-    return std::chrono::seconds{std::max(*told, std::int64_t{1}) - 1};
-}
-
 /// Returns the role in a reply to ROLE or to HELLO. Empty if it has none.
 [[nodiscard]] inline std::string role_in(const Reply& reply) {
     const std::string named = field_in(reply, "role");
@@ -93,10 +80,10 @@ inline constexpr std::string_view trying_wait = "WAIT for acknowledged_by";
 /// They go out in one write. If none is needed, nothing is sent.
 class Login {
   public:
-    /// It rejects a server that is younger than `min_uptime`, or refuses the WAIT of `acknowledged_by`. A server
+    /// It rejects a server that does not tell its age for `min_uptime`, or refuses the WAIT of `acknowledged_by`. A server
     /// that sentinels have named must be a master. Throws `std::invalid_argument` if `min_uptime` is negative.
     explicit Login(const RedisUrl& url, const HiredisOptions& options = {})
-        : password_{url.password}, user_{url.user}, min_uptime_{checked_min_uptime(options)} {
+        : password_{url.password}, user_{url.user} {
         if (url.has_credentials()) {
             Command auth{"AUTH"};
             if (!url.user.empty()) auth.add(url.user);
@@ -104,7 +91,8 @@ class Login {
         }
         if (url.database != 0) add_step("SELECT", Command{"SELECT"}.add(url.database));
         if (url.is_sentinel()) add_step("ROLE", Command{"ROLE"});
-        if (min_uptime_.count() != 0) add_step(asking_for_uptime, Command{"INFO"}.add("server"));
+        if (checked_min_uptime(options).count() != 0)
+            add_step(asking_for_uptime, Command{"INFO"}.add("server"));
         if (options.acknowledged_by != 0) add_step(trying_wait, Command{"WAIT"}.add(0).add(1));
         // With TLS 1.3, only a reply shows that the server has accepted the client's certificate. With renewal, a
         // new session must not replace a working one before a reply: the server may have reached its limit of clients.
@@ -129,6 +117,10 @@ class Login {
                 lacks_role = true;
             } else if (std::optional<Fault> fault = check_reply(steps_[i], replies[i], where)) {
                 return fault;
+            } else if (steps_[i] == asking_for_uptime) {
+                const std::optional<Duration> uptime = least_uptime(replies[i].text());
+                if (!uptime) return no_uptime(where);
+                session.server_started_by = saturating_add(SteadyClock::now(), -*uptime);
             }
         }
         std::optional<Fault> fault = lacks_role ? ask_role_by_hello(session, where, limit) : std::nullopt;
@@ -176,20 +168,12 @@ class Login {
             return Fault::not_sent(Errc::read_only,
                                    where + "the sentinels name this server, but it is not a master");
         }
-        return step == asking_for_uptime ? check_uptime(reply.text(), where) : std::nullopt;
+        return std::nullopt;
     }
 
-    [[nodiscard]] std::optional<Fault> check_uptime(std::string_view info, const std::string& where) const {
-        const std::optional<std::chrono::seconds> uptime = least_uptime(info);
-        if (!uptime) {
-            return Fault::not_sent(Errc::misconfigured, where + std::string{asking_for_uptime} +
-                                                            ": no uptime_in_seconds in the reply");
-        }
-        if (*uptime >= min_uptime_) return std::nullopt;
-        return Fault::not_sent(Errc::too_young, where + "it has been up for " +
-                                                    std::to_string(uptime->count()) +
-                                                    " s, and has no vote before " +
-                                                    std::to_string(min_uptime_.count()) + " s (min_uptime)");
+    [[nodiscard]] static Fault no_uptime(const std::string& where) {
+        return Fault::not_sent(Errc::misconfigured, where + std::string{asking_for_uptime} +
+                                                        ": no uptime_in_seconds in the reply");
     }
 
     [[nodiscard]] Fault no_answer(std::string_view step, const SessionError& error, const std::string& unsent,
@@ -235,7 +219,6 @@ class Login {
 
     std::string password_;
     std::string user_;
-    std::chrono::seconds min_uptime_;
     std::string bytes_;
     std::vector<std::string_view> steps_;  // views of string literals
 };

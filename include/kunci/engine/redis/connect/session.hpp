@@ -33,6 +33,9 @@ class Session {
     Session& operator=(const Session&) = delete;
     ~Session() = default;
 
+    /// When the server has started at the latest, if the login has asked for that.
+    std::optional<TimePoint> server_started_by;
+
     [[nodiscard]] int fd() const noexcept { return stream_.fd(); }
     [[nodiscard]] bool is_tls() const noexcept { return stream_.is_tls(); }
 

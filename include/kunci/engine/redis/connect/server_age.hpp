@@ -1,0 +1,135 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/error_phrases.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/connection/restart_grace.hpp>
+#include <kunci/connection/server_error.hpp>
+#include <kunci/connection/server_info.hpp>
+#include <kunci/detail/assert.hpp>
+#include <kunci/detail/whole_number.hpp>
+#include <kunci/engine/scripts/settings_script.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace kunci::detail::redis {
+
+/// Returns a lower bound of the server's uptime from its INFO reply, or nothing if the reply has no valid uptime.
+[[nodiscard]] inline std::optional<Duration> least_uptime(std::string_view info) {
+    const auto number = [info](std::string_view name) {
+        return whole_number<std::int64_t>(info_field(info, name).value_or(""));
+    };
+    const std::optional<std::int64_t> seconds = number("uptime_in_seconds");
+    if (!seconds) return std::nullopt;
+    if (*seconds < 1) return Duration::zero();
+    // Redis subtracts two times in whole seconds: from 0.9 to 2.0 it counts two. So it may have started at the very end
+    // of its first second. From 6.2 on, it tells how much of the present second has passed.
+    constexpr std::int64_t most = longest_ttl / std::chrono::seconds{1};
+    const std::chrono::microseconds time{std::max<std::int64_t>(number("server_time_usec").value_or(0), 0)};
+    return std::chrono::seconds{std::min(*seconds - 1, most)} + time % std::chrono::seconds{1};
+}
+
+/// The age of the server behind one session. A server that has just started may have forgotten locks that are still held.
+/// It uses no clock or socket. Not thread-safe.
+///
+/// With `min_uptime`, the login has asked for the age. Otherwise a script asks, in the same write as the first acquire.
+class ServerAge {
+  public:
+    struct Terms {
+        bool has_restart_grace = false;
+        std::chrono::seconds min_uptime{0};
+        bool is_cluster = false;
+    };
+
+    /// The age of the server does not matter.
+    ServerAge() = default;
+    /// `started_by`: what the login has learnt.
+    ServerAge(const Terms& terms, std::optional<TimePoint> started_by)
+        : terms_{terms},
+          started_by_{started_by.value_or(TimePoint::min())},
+          must_ask_{terms.has_restart_grace && !started_by},
+          is_settled_{!terms.has_restart_grace && !started_by} {}
+
+    /// If true, only an error reply can make the age matter again. So most commands pay for one test of this.
+    [[nodiscard]] bool is_settled() const noexcept { return is_settled_; }
+
+    // ---- commands -------------------------------------------------------------------------------------
+
+    /// Returns why `min_uptime` keeps `command` from the server, if it does. Urgent commands pass: a refresh or a
+    /// release creates no key, and so a lock survives a restart that has kept its key.
+    [[nodiscard]] std::optional<std::string> refusal_of(const Command& command, TimePoint now) const {
+        if (command.is_urgent() || now >= usable_at()) return std::nullopt;
+        const auto uptime = std::chrono::floor<std::chrono::seconds>(saturating_until(started_by_, now));
+        return "it has been up for " + std::to_string(uptime.count()) + " s, and has no vote before " +
+               std::to_string(terms_.min_uptime.count()) + " s (min_uptime)";
+    }
+
+    /// Returns the question that must go before `command`, if any.
+    [[nodiscard]] std::optional<Command> question_before(const Command& command) const {
+        const bool is_acquire = command.grant_test() != nullptr && !command.is_urgent();
+        if (!must_ask_ || question_ || !is_acquire) return std::nullopt;
+        // A proxy needs the key to choose a server. A node of a cluster might redirect it.
+        const bool has_key = !terms_.is_cluster && !command.routing_key().empty();
+        Command question = scripts::call(scripts::server_info, scripts::Form::text, has_key ? 1 : 0);
+        if (has_key) question.add_key(command.routing_key());
+        return question;
+    }
+    /// `number`: the sequence number of the question in its pipeline.
+    void note_asked(std::uint64_t number) noexcept {
+        KUNCI_ASSERT(must_ask_ && !question_);
+        question_ = number;
+        must_ask_ = false;
+    }
+    /// That number, until the answer has come.
+    [[nodiscard]] std::optional<std::uint64_t> question() const noexcept { return question_; }
+
+    // ---- replies --------------------------------------------------------------------------------------
+
+    /// Call with each error reply, and with each other reply unless `is_settled()`. `number`: of its command. Returns the
+    /// `Outcome::restart_grace()` of the reply.
+    [[nodiscard]] Duration note_reply(std::uint64_t number, const Reply& reply, TimePoint now) {
+        const bool is_answer = question_ == number;
+        if (is_answer) question_.reset();
+        if (reply.is(Reply::Kind::error)) {
+            note_error(reply.text(), is_answer, now);
+        } else if (const std::optional<Duration> uptime =
+                       is_answer ? least_uptime(reply.text()) : std::nullopt) {
+            started_by_ = saturating_add(now, -*uptime);
+        }
+        const TimePoint grace_ends_at = saturating_add(std::max(started_by_, loading_at_), restart_grace);
+        const Duration grace =
+            terms_.has_restart_grace && now < grace_ends_at ? grace_ends_at - now : Duration::zero();
+        is_settled_ = !must_ask_ && !question_ && grace == Duration::zero() && now >= usable_at();
+        return grace;
+    }
+
+  private:
+    [[nodiscard]] TimePoint usable_at() const {
+        const bool has_limit = terms_.min_uptime != std::chrono::seconds::zero();
+        return has_limit ? saturating_add(started_by_, TimeSpan{terms_.min_uptime}) : TimePoint::min();
+    }
+
+    void note_error(std::string_view text, bool is_answer, TimePoint now) {
+        // No holder learns anything from a server that loads its data, however long that has been up.
+        const bool is_loading = server_error_word(text) == "LOADING";
+        if (is_loading) loading_at_ = now;
+        // The session with a proxy outlives the restart of its server.
+        const bool may_be_new = is_loading || proxy_error(text);
+        must_ask_ |= terms_.has_restart_grace && (may_be_new || (is_answer && is_temporary_error(text)));
+    }
+
+    Terms terms_;
+    TimePoint started_by_ = TimePoint::min();  // at the latest; min() if the server has not told
+    TimePoint loading_at_ = TimePoint::min();
+    std::optional<std::uint64_t> question_;  // the one in flight
+    bool must_ask_ = false;
+    bool is_settled_ = true;
+};
+
+}  // namespace kunci::detail::redis

@@ -1,0 +1,143 @@
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/redis/connect/server_age.hpp>
+#include <kunci/engine/scripts/sha1.hpp>
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <string>
+
+namespace kunci::detail::redis::server_age_test {
+
+using namespace std::chrono_literals;
+
+TEST(LeastUptime, is_the_age_that_a_server_has_for_certain) {
+    EXPECT_EQ(least_uptime("# Server\r\nuptime_in_seconds:61\r\n"), 60s);
+    EXPECT_EQ(least_uptime("server_time_usec:1799999999250000\r\nuptime_in_seconds:2\r\n"), 1250ms);
+    EXPECT_EQ(least_uptime("server_time_usec:1799999999250000\r\nuptime_in_seconds:0\r\n"), 0s);
+    EXPECT_EQ(least_uptime("server_time_usec:-5\r\nuptime_in_seconds:2\r\n"), 1s);
+    EXPECT_EQ(least_uptime("uptime_in_seconds:-9223372036854775808\r\n"), 0s) << "its clock was set back";
+    EXPECT_GT(least_uptime("uptime_in_seconds:9223372036854775807\r\n"), 24h * 365);
+    EXPECT_EQ(least_uptime("uptime_in_seconds:61x\r\n"), std::nullopt);
+}
+
+class ServerAgeTest : public ::testing::Test {
+  protected:
+    /// Sends an acquire. Returns whether the question has gone before it.
+    bool asks() {
+        if (!age_.question_before(set_)) return false;
+        age_.note_asked(next_);
+        return true;
+    }
+    Duration hear(const Reply& reply) { return age_.note_reply(next_++, reply, now_); }
+    Duration hear_uptime(int seconds) {
+        return hear(Reply::string("uptime_in_seconds:" + std::to_string(seconds) + "\r\n"));
+    }
+    Duration hear_grant() { return hear(Reply::status("OK")); }
+
+    const protocol::LockCommands commands_{"lock:k", "token"};
+    const Command set_ = commands_.set(30s);
+    const Command refresh_ = commands_.refresh(scripts::Form::digest, 30s, std::nullopt);
+    const Command release_ = commands_.release(scripts::Form::digest, std::nullopt);
+    TimePoint now_{1h};
+    ServerAge age_{{.has_restart_grace = true}, std::nullopt};
+    std::uint64_t next_ = 0;
+};
+
+TEST_F(ServerAgeTest, asks_once_and_only_before_an_acquire) {
+    for (const Command& each : {refresh_, release_, Command{"PING"}})
+        EXPECT_FALSE(age_.question_before(each));
+    EXPECT_TRUE(asks());
+    EXPECT_FALSE(asks());
+    EXPECT_FALSE(age_.is_settled());
+    hear_uptime(3);
+    EXPECT_TRUE(age_.is_settled());
+    EXPECT_FALSE(asks());
+}
+
+TEST_F(ServerAgeTest, names_the_key_for_a_proxy_but_not_in_a_cluster) {
+    EXPECT_EQ(age_.question_before(set_).value().routing_key(), "lock:k");
+    age_ = {{.has_restart_grace = true, .is_cluster = true}, std::nullopt};
+    const Command question = age_.question_before(set_).value();
+    EXPECT_EQ(question.size(), 3U);
+    EXPECT_EQ(question[2], "0");
+    const auto digest = scripts::sha1_hex(question[1]);
+    EXPECT_EQ(std::string(digest.begin(), digest.end()), scripts::server_info.sha1);
+}
+
+TEST_F(ServerAgeTest, gives_each_reply_the_rest_of_the_grace) {
+    ASSERT_TRUE(asks());
+    hear_uptime(2);
+    EXPECT_EQ(hear_grant(), 500ms);
+    now_ += 499ms;
+    EXPECT_EQ(hear_grant(), 1ms);
+    now_ += 1ms;
+    EXPECT_EQ(hear_grant(), 0s);
+    EXPECT_TRUE(age_.is_settled());
+}
+
+TEST_F(ServerAgeTest, takes_a_server_that_does_not_tell_its_age_for_an_old_one) {
+    for (const Reply& answer : {Reply::string(""), Reply::integer(0), Reply::error("NOPERM no"),
+                                Reply::error("ERR unknown command 'EVAL'")}) {
+        age_ = {{.has_restart_grace = true}, std::nullopt};
+        ASSERT_TRUE(asks());
+        hear(answer);
+        EXPECT_EQ(hear_grant(), 0s);
+        EXPECT_TRUE(age_.is_settled());
+    }
+}
+
+TEST_F(ServerAgeTest, asks_again_after_an_error_that_passes) {
+    ASSERT_TRUE(asks());
+    hear(Reply::error("BUSY Redis is busy running a script"));
+    ASSERT_TRUE(asks());
+    hear_uptime(60);
+    hear(Reply::error("OOM command not allowed"));
+    EXPECT_FALSE(asks()) << "that has answered another command";
+}
+
+TEST_F(ServerAgeTest, asks_again_when_a_proxy_has_missed_its_server) {
+    ASSERT_TRUE(asks());
+    hear_uptime(60);
+    hear(Reply::error("ERR Connection refused"));
+    ASSERT_TRUE(asks());
+    hear_uptime(0);
+    EXPECT_EQ(hear_grant(), 1500ms);
+}
+
+TEST_F(ServerAgeTest, counts_the_grace_from_when_the_server_was_last_seen_loading) {
+    hear(Reply::error("LOADING Redis is loading the dataset in memory"));
+    now_ += 100ms;
+    ASSERT_TRUE(asks());
+    hear_uptime(60);
+    EXPECT_EQ(hear_grant(), 1400ms);
+}
+
+TEST_F(ServerAgeTest, lets_only_refreshes_and_releases_pass_before_min_uptime) {
+    age_ = {{.has_restart_grace = true, .min_uptime = 60s}, now_ - 59999ms};
+    EXPECT_EQ(age_.refusal_of(set_, now_),
+              "it has been up for 59 s, and has no vote before 60 s (min_uptime)");
+    EXPECT_TRUE(age_.refusal_of(commands_.claim(scripts::Form::digest, 30s), now_));
+    EXPECT_FALSE(age_.refusal_of(refresh_, now_));
+    EXPECT_FALSE(age_.refusal_of(release_, now_));
+    hear(Reply::integer(1));
+    EXPECT_FALSE(age_.is_settled());
+    now_ += 1ms;
+    EXPECT_FALSE(age_.refusal_of(set_, now_));
+    EXPECT_FALSE(asks()) << "the login has done so";
+    hear_grant();
+    EXPECT_TRUE(age_.is_settled());
+}
+
+TEST_F(ServerAgeTest, has_no_grace_if_that_is_switched_off) {
+    age_ = {{.min_uptime = 1s}, now_ - 1s};
+    hear(Reply::error("LOADING Redis is loading the dataset in memory"));
+    EXPECT_FALSE(asks());
+    EXPECT_EQ(hear_grant(), 0s);
+}
+
+}  // namespace kunci::detail::redis::server_age_test
