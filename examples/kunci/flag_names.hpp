@@ -48,10 +48,10 @@ inline void replace_phrase(std::string& text, std::string_view phrase, std::stri
         Translation{"a tls_ option", "a --tls option"},
         Translation{"set the option sentinel_password", "set KUNCI_SENTINEL_PASSWORD"},
         Translation{"set the option sentinel_user", "set KUNCI_SENTINEL_USER"},
-        // The command has no flags for these two.
+        Translation{"max_connection_age", "--max-connection-age"},
+        // The command has no flag for this.
         Translation{"set the option tls_ca_directory",
-                    "give the certificates as one file, with --tls-ca-file"},
-        Translation{"remove it, and set the option max_connection_age", "remove it"}};
+                    "give the certificates as one file, with --tls-ca-file"}};
     for (const Translation& each : translations) replace_phrase(message, each.of_library, each.of_command);
     // The dangerous flag comes last, and once, however many servers the message is about.
     if (is_about_verification(message) && message.find(accept_anybody_flag) == std::string::npos) {

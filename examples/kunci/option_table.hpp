@@ -110,6 +110,9 @@ template <typename Number>
          "Use a server only after it has been up this long, in case a restart lost its locks [default: 0]"},
         {server_group, "--acknowledged-by", as_number(0, 1000, connection.acknowledged_by),
          "Number of replicas that must acknowledge a lock before it counts as acquired [default: 0]"},
+        {server_group, "--max-connection-age", as_time(connection.max_connection_age),
+         "Replace each connection before it is this old, in case its address leads to another server by then "
+         "[default: 0, never]"},
         {server_group, "--tls-ca-file", as_text("FILE", connection.tls_ca_file),
          "CA certificates to verify the server with, in PEM format [default: the system's]"},
         {server_group, "--tls-cert-file", as_text("FILE", connection.tls_cert_file),

@@ -42,7 +42,7 @@ using detail::Contact;
 [[nodiscard]] inline HiredisConnection connect_to_ask(const Contact& server, const RedisUrl& login,
                                                       ServerOptions servers) {
     HiredisOptions& options = servers.connection;
-    options.min_uptime = {};
+    options.min_uptime = options.max_connection_age = {};
     options.acknowledged_by = 0;
     // The certificate has the name from the URL, not the address behind it.
     if (login.tls && options.tls_server_name.empty()) options.tls_server_name = server.listed_as;
