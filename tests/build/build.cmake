@@ -70,6 +70,16 @@ kunci_needs(kunci_plugin_host KUNCI_PLUGIN kunci_plugin)
 target_link_libraries(kunci_plugin_host PRIVATE ${CMAKE_DL_LIBS})
 kunci_add_test(static.a_plugin_understands_errors LABEL static COMMAND kunci_plugin_host)
 
+# Without the version script, g++'s unique symbols would keep the plug-in loaded for ever.
+add_library(kunci_unloaded_plugin MODULE build/odr/unloaded_plugin.cpp)
+target_link_libraries(kunci_unloaded_plugin PRIVATE kunci::kunci kunci_dev_settings)
+target_link_options(kunci_unloaded_plugin PRIVATE
+    "LINKER:--version-script=${CMAKE_CURRENT_SOURCE_DIR}/build/odr/unloaded_plugin.map")
+kunci_add_program(kunci_unloading_host 23 build/odr/unloading_host.cpp)
+kunci_needs(kunci_unloading_host KUNCI_PLUGIN kunci_unloaded_plugin)
+target_link_libraries(kunci_unloading_host PRIVATE ${CMAKE_DL_LIBS})
+kunci_add_test(static.a_plugin_is_unloaded_after_its_threads LABEL static COMMAND kunci_unloading_host)
+
 add_library(kunci_nesting_library SHARED build/odr/nesting_library.cpp)
 target_link_libraries(kunci_nesting_library PRIVATE kunci::kunci kunci_dev_settings)
 set_target_properties(kunci_nesting_library PROPERTIES CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/detach_thread.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/os/condition_variable.hpp>
 #include <kunci/detail/start_thread.hpp>
@@ -27,7 +28,8 @@ class StandIn {
     StandIn(const StandIn&) = delete;
     StandIn& operator=(const StandIn&) = delete;
     ~StandIn() {
-        if (thread_.joinable()) thread_.detach();  // it has let go of the host, and so is about to end
+        if (thread_.joinable())
+            detail::join_or_detach_self(thread_);  // it has let go of the host, and so is about to end
     }
 
     /// Sends what needs no waiting, and leaves the rest to the thread. If none can be started, the keys expire.

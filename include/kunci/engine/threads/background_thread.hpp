@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/detach_thread.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/scheduler.hpp>
@@ -73,10 +74,8 @@ class BackgroundThread {
             auto* const scheduler = Scheduler::current();  // null: the simulation is over
             if (scheduler != nullptr && !is_current()) scheduler->join(simulated_);
             simulated_ = 0;
-        } else if (is_current()) {
-            handle_.thread.detach();
         } else {
-            handle_.thread.join();
+            join_or_detach_self(handle_.thread);
         }
     }
 

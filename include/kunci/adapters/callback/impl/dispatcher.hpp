@@ -3,6 +3,7 @@
 #include <kunci/adapters/callback/impl/private_loop.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/detach_thread.hpp>
 #include <kunci/detail/is_locked.hpp>
 #include <kunci/detail/loss_line.hpp>
 #include <kunci/detail/os/cancellation.hpp>
@@ -335,7 +336,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
             is_closed_ = true;
         }
         has_work_.notify_one();
-        is_on_own_thread() ? thread_.detach() : thread_.join();
+        detail::join_or_detach_self(thread_);
         loop_.reset();
     }
 

@@ -1,5 +1,8 @@
 #pragma once
 
+#include <kunci/detail/detach_thread.hpp>
+#include <kunci/detail/fork_deferred.hpp>
+#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/os/condition_variable.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/redis/net/endpoint.hpp>
@@ -10,6 +13,8 @@
 
 #include <netdb.h>
 
+#include <algorithm>
+#include <chrono>
 #include <cstdint>
 #include <exception>
 #include <functional>
@@ -19,6 +24,7 @@
 #include <optional>
 #include <string>
 #include <system_error>
+#include <thread>
 #include <utility>
 
 namespace kunci::detail::redis {
@@ -72,15 +78,28 @@ class SharedLookUps {
     std::shared_ptr<State> state_ = std::make_shared<State>();
 };
 
-/// A name look-up on a detached thread. getaddrinfo takes no deadline and cannot be cancelled, so the look-up
+/// A name look-up on a thread of its own. getaddrinfo takes no deadline and cannot be cancelled, so a slow look-up
 /// may outlive this object.
 class LookUp {
   public:
     using Function = std::function<Addresses()>;
 
-    /// Throws `std::system_error` if no thread can be started.
-    explicit LookUp(Function function) : state_{std::make_shared<State>()} {
-        start_thread([state = state_, function = std::move(function)] { run(*state, function); }).detach();
+    /// Waits for a prompt answer, but not beyond `deadline`. Throws `std::system_error` if no thread can be started.
+    LookUp(Function function, Deadline deadline) : state_{std::make_shared<State>()} {
+        const os::CancellationDeferred deferred;
+        std::thread thread;
+        bool is_done = false;
+        {
+            // getaddrinfo has global mutexes, which a child could inherit. A slow look-up must not hold up a fork, and
+            // has none of them while it waits for a name server.
+            const ForkDeferred no_fork;
+            thread =
+                start_thread([state = state_, function = std::move(function)] { run(*state, function); });
+            const Duration time = std::min(prompt, saturating_until(SteadyClock::now(), deadline));
+            std::unique_lock lock{state_->mutex};
+            is_done = state_->done.wait_for(lock, time, [this] { return state_->result.has_value(); });
+        }
+        is_done ? thread.join() : detach_blocked(thread);
     }
 
     /// Waits for the addresses. Returns nothing if the limit passes first. The addresses can be taken only
@@ -95,6 +114,9 @@ class LookUp {
     }
 
   private:
+    /// Less than the time in which a stop must take effect.
+    static constexpr Duration prompt = std::chrono::milliseconds{20};
+
     struct State {
         std::mutex mutex;
         os::ConditionVariable done;
@@ -137,15 +159,16 @@ class Resolver {
     /// leaves the other half for connecting.
     [[nodiscard]] Addresses resolve(const Limit& limit, Deadline wanted_by = Deadline::max()) {
         if (!fixed_.endpoints.empty()) return fixed_;
+        const Limit own = last_good_.endpoints.empty() ? limit : limit.or_after_part(wanted_by, 2);
         try {
             if (!pending_)
                 pending_.emplace(
-                    [look_up = look_up_, host = host_, port = port_] { return look_up(host, port); });
+                    [look_up = look_up_, host = host_, port = port_] { return look_up(host, port); },
+                    own.deadline());
         } catch (const std::system_error& error) {
             return or_last_good({{}, std::string{"name look-up: no thread: "} + error.what(), true});
         }
-        std::optional<Addresses> found =
-            pending_->wait(last_good_.endpoints.empty() ? limit : limit.or_after_part(wanted_by, 2));
+        std::optional<Addresses> found = pending_->wait(own);
         if (!found)
             return or_last_good(
                 {{}, "name look-up: no answer before the deadline", true, Errc::name_timeout});

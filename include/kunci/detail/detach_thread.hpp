@@ -1,0 +1,63 @@
+#pragma once
+
+#include <kunci/detail/assert.hpp>
+#include <kunci/detail/os/cancellation.hpp>
+#include <kunci/detail/os/condition_variable.hpp>
+#include <kunci/detail/os/loaded_code.hpp>
+#include <kunci/detail/start_thread.hpp>
+
+#include <chrono>
+#include <exception>
+#include <memory>
+#include <mutex>
+#include <thread>
+#include <utility>
+
+// A detached thread outlives its client. If kunci is part of a plug-in, the host may unload that next, and the thread
+// would run into unmapped code. So every thread is detached by one of these functions, which keep the code loaded.
+
+namespace kunci::detail {
+
+/// Joins `thread`, or detaches it if it is the calling thread.
+inline void join_or_detach_self(std::thread& thread) noexcept {
+    KUNCI_ASSERT(thread.joinable());
+    const os::CancellationDeferred deferred;
+    if (thread.get_id() != std::this_thread::get_id()) return thread.join();
+    os::keep_code_loaded();
+    thread.detach();
+}
+
+/// Detaches a thread that is blocked for an unknown time. A second thread keeps the code loaded, and joins it.
+///
+/// The first cannot do that in advance: it would wait for `dlopen`, in which a plug-in's constructor may wait for it.
+inline void detach_blocked(std::thread& thread) noexcept {
+    KUNCI_ASSERT(thread.joinable());
+    struct Shared {
+        std::thread blocked;
+        std::mutex mutex;
+        os::ConditionVariable changed;
+        bool is_kept_loaded = false;  // guarded by mutex
+    };
+    const os::CancellationDeferred deferred;
+    std::shared_ptr<Shared> shared;
+    try {
+        shared = std::make_shared<Shared>();
+        shared->blocked = std::move(thread);
+        start_thread([shared] {
+            os::keep_code_loaded();
+            {
+                const std::lock_guard lock{shared->mutex};
+                shared->is_kept_loaded = true;
+            }
+            shared->changed.notify_all();
+            shared->blocked.join();
+        }).detach();
+    } catch (const std::exception&) {  // no thread, or no memory
+        return (shared ? shared->blocked : thread).detach();
+    }
+    // The wait has an end, because the calling thread may be the one that is in `dlopen`.
+    std::unique_lock lock{shared->mutex};
+    shared->changed.wait_for(lock, std::chrono::milliseconds{200}, [&] { return shared->is_kept_loaded; });
+}
+
+}  // namespace kunci::detail

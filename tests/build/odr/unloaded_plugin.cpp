@@ -1,0 +1,65 @@
+// A plug-in whose threads outlive its calls. It has only the parts of kunci that detach a thread, so it builds quickly.
+
+#include <kunci/engine/redis/net/resolver.hpp>
+#include <kunci/engine/threads/background_thread.hpp>
+#include <kunci/time.hpp>
+#include <kunci/url/redis_url.hpp>
+
+#include <unistd.h>
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <future>
+#include <memory>
+#include <string>
+
+namespace {
+
+using namespace std::chrono_literals;
+namespace redis = kunci::detail::redis;
+
+void await_end_of(int pipe) {
+    for (char byte = 0; ::read(pipe, &byte, 1) != 0;) {
+    }
+}
+
+/// Returns whether a look-up that calls `meanwhile` has ended within `time`.
+bool look_up(kunci::Duration time, const std::function<void()>& meanwhile) {
+    redis::Resolver resolver{kunci::parse_redis_url("redis://redis.test"),
+                             [meanwhile](const std::string& /*host*/, std::uint16_t port) {
+                                 meanwhile();
+                                 return redis::get_addresses("127.0.0.1", port, AI_NUMERICHOST);
+                             }};
+    return !resolver.resolve(kunci::SteadyClock::now() + time).endpoints.empty();
+}
+
+const bool has_looked_up_in_dlopen = look_up(30s, [] {});
+
+}  // namespace
+
+// Each function leaves a thread behind, which ends when `pipe` is closed.
+extern "C" {
+
+[[gnu::visibility("default")]] bool leave_a_look_up(int pipe) {
+    return has_looked_up_in_dlopen && !look_up(1ms, [pipe] { await_end_of(pipe); });
+}
+
+/// As when an observer destroys its client.
+[[gnu::visibility("default")]] bool leave_a_thread_that_has_detached_itself(int pipe) {
+    kunci::detail::threads::BackgroundThread thread;
+    std::promise<void> started;
+    const auto detached = std::make_shared<std::promise<void>>();
+    const std::future<void> is_detached = detached->get_future();
+    thread.start([&thread, is_started = started.get_future().share(), detached, pipe] {
+        is_started.wait();
+        thread.join_unless_self();
+        detached->set_value();
+        await_end_of(pipe);
+    });
+    started.set_value();
+    is_detached.wait();
+    return true;
+}
+
+}  // extern "C"
