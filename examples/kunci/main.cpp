@@ -54,7 +54,8 @@ using namespace kunci::command;
         settings.password_file
             ? password_in_file(*settings.password_file, "--password-file")
             : password_of_environment("KUNCI_REDIS_PASSWORD", as_typed(variable("KUNCI_REDIS_PASSWORD")));
-    servers.connection.credentials = credentials_of(password);
+    if (password.file) servers.connection.credentials = credentials_of(password);
+    servers.fixed_password = password.fixed;
     servers.connection.sentinel_user = variable("KUNCI_SENTINEL_USER");
     servers.connection.sentinel_credentials = credentials_of(
         password_of_environment("KUNCI_SENTINEL_PASSWORD", variable("KUNCI_SENTINEL_PASSWORD")));

@@ -34,6 +34,8 @@ struct ServerOptions {
     ClientOptions client = {};
     HiredisOptions connection = {};  ///< Its `credentials` are for the URLs that have no password.
     TimeSpan patience = std::chrono::seconds{10};  ///< See `Patience`.
+    /// In place of `credentials`, with which an endless wait would hope for another password.
+    std::string fixed_password = {};
 };
 
 struct RunOptions {

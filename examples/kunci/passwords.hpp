@@ -38,12 +38,17 @@ class PasswordFile {
     /// Reads the file. Throws `std::invalid_argument` unless it has one password.
     explicit PasswordFile(SettingFile file) : file_{std::move(file)}, saved_{read(0)} {}
 
+    /// Whether the path leads to a pipe or a terminal, whose password cannot change.
+    [[nodiscard]] bool is_stream() const {
+        struct stat file {};
+        return ::stat(file_.path.c_str(), &file) == 0 && !S_ISREG(file.st_mode);
+    }
+
     /// Returns the password that the file has now, or else the last good one.
     [[nodiscard]] std::string password() {
         const std::lock_guard lock{mutex_};
-        struct stat file {};
         // Only a regular file is read again. A pipe or a terminal would block, or lose input that is the job's.
-        if (::stat(file_.path.c_str(), &file) != 0 || !S_ISREG(file.st_mode)) return saved_.password;
+        if (is_stream()) return saved_.password;
         try {
             Saved saved = read(O_NONBLOCK);
             if (!is_half_written(saved)) saved_ = std::move(saved);
@@ -117,7 +122,8 @@ struct Password {
 
 /// Throws like the constructor of `PasswordFile`.
 [[nodiscard]] inline Password password_in_file(const std::string& path, const std::string& setting) {
-    return {.file = std::make_shared<PasswordFile>(SettingFile{path, setting})};
+    const auto file = std::make_shared<PasswordFile>(SettingFile{path, setting});
+    return file->is_stream() ? Password{.fixed = file->password()} : Password{.file = file};
 }
 
 /// Returns the password in the file that the variable `name`_FILE names, or else `value`, which is that of the

@@ -17,7 +17,7 @@ using detail::Contact;
 /// Returns a connection to `url`, with the connection options from the command line.
 [[nodiscard]] inline HiredisConnection connect(const std::string& url, const ServerOptions& servers) {
     HiredisOptions options = servers.connection;
-    const RedisUrl parts = parse_redis_url(url);
+    RedisUrl parts = parse_redis_url(url);
     // The library rejects options that do not fit the URL, but they may be meant for another server or command.
     if (!parts.password.empty()) options.credentials = nullptr;
     if (!parts.is_sentinel()) {
@@ -25,7 +25,8 @@ using detail::Contact;
         options.sentinel_credentials = nullptr;
         options.sentinel_without_tls = false;
     }
-    return HiredisConnection{url, options};
+    if (parts.password.empty()) parts.password = servers.fixed_password;
+    return HiredisConnection{url_of(parts), options};
 }
 
 /// Returns where a server is reached that sentinels or a cluster have announced.
@@ -58,7 +59,8 @@ using detail::Contact;
     if (servers.connection.sentinel_credentials)
         login.password = servers.connection.sentinel_credentials().password;
     servers.connection.credentials = nullptr;  // they are the master's
-    if (!login.tls) servers.connection = {};   // the library rejects the tls_ options then
+    servers.fixed_password.clear();
+    if (!login.tls) servers.connection = {};  // the library rejects the tls_ options then
     return connect_to_ask(sentinel, login, std::move(servers));
 }
 

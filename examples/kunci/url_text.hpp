@@ -4,6 +4,7 @@
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/url/redis_url.hpp>
+#include <kunci/url/url_builder.hpp>
 #include <kunci/url/url_forms.hpp>
 #include <kunci/url/url_text.hpp>
 
@@ -62,14 +63,39 @@ using detail::percent_encoded;
     return advised_url(old, "+sentinel", sentinels) + '/' + percent_encoded(master_name) + db_path(old);
 }
 
+/// Returns the address as a URL has it. The host may come from a server's reply.
+[[nodiscard]] inline std::string authority_of(const HostAndPort& server) {
+    const std::string host = percent_encoded(server.host);
+    const bool is_ipv6 = server.host.find(':') != std::string::npos;
+    return (is_ipv6 ? '[' + host + ']' : host) + ':' + std::to_string(server.port);
+}
+
+/// Returns the URL that `parse_redis_url` turns into `parts`. It must not be shown.
+[[nodiscard]] inline std::string url_of(const RedisUrl& parts) {
+    detail::UrlBuilder url;
+    url.tls = parts.tls;
+    if (parts.is_sentinel()) url.topology = "+sentinel";
+    if (parts.is_cluster()) url.topology = "+cluster";
+    url.user = parts.user;
+    url.password = parts.password;
+    url.socket = parts.socket_path;
+    for (const HostAndPort& each : parts.hosts)
+        url.hosts += (url.hosts.empty() ? "" : ",") + authority_of(each);
+    if (parts.hosts.empty() && !parts.is_unix_socket()) url.hosts = authority_of({parts.host, parts.port});
+    url.master = parts.master_name;
+    if (parts.database != 0) url.db = std::to_string(parts.database);
+    return url.url();
+}
+
 /// Returns the URL of `server` alone, with the TLS, user, password and db of `login`. It must not be shown.
 [[nodiscard]] inline std::string direct_url(const HostAndPort& server, const RedisUrl& login) {
-    std::string text = login.tls ? "rediss://" : "redis://";
-    if (login.has_credentials())
-        text += percent_encoded(login.user) + ':' + percent_encoded(login.password) + '@';
-    const std::string host = percent_encoded(server.host);  // it may come from a server's reply
-    const bool is_ipv6 = server.host.find(':') != std::string::npos;
-    return text + (is_ipv6 ? '[' + host + ']' : host) + ':' + std::to_string(server.port) + db_path(login);
+    return url_of({.tls = login.tls,
+                   .host = server.host,
+                   .port = server.port,
+                   .socket_path = {},
+                   .user = login.user,
+                   .password = login.password,
+                   .database = login.database});
 }
 
 /// False for a host with characters that no name or address has.

@@ -76,7 +76,8 @@ struct HiredisOptions {
     ///
     /// It is called after the server has been reached and, with TLS, after its certificate has been accepted.
     /// While the server rejects the login, it is called several times a second. So cache a token that is
-    /// expensive to get.
+    /// expensive to get. A wait without a limit, such as a leader's, outlasts that once the server has worked. So
+    /// put a password that never changes into the URL.
     ///
     /// It runs on a background thread, one call at a time for each `HiredisConnection`. Commands keep their
     /// deadlines while it is slow: they fail with `Errc::connect_timeout`, and the next attempt uses the late

@@ -83,6 +83,43 @@ TEST_F(RotatedPassword, lets_a_standby_take_over_from_its_leader) {
     EXPECT_EQ(standby.exit_code(), 0) << standby.err();
 }
 
+TEST_F(RotatedPassword, that_comes_late_ends_neither_a_leader_nor_its_standby) {
+    const Arguments line = run_arguments(
+        "job", {"--restart", "--ttl", "1h", "--operation-timeout", "10s", "--password-file", file},
+        endless_job);
+    Program leader{line, {.url = url}};
+    static_cast<void>(leader.line("running"));
+    Program standby{line, {.url = url}};
+    ASSERT_TRUE(poll_until([&] { return contains(standby.err(), "waiting: "); }, 60s));
+    demand(server, "second-token");
+    ASSERT_TRUE(poll_until([&] { return contains(standby.err(), "WRONGPASS"); }, 60s)) << standby.err();
+    save("second-token\n");
+    ::kill(leader.pid(), SIGTERM);
+    EXPECT_EQ(leader.exit_code(), 0) << leader.err();
+    server.command({"DEL", "lock:job"});  // the leader's release may have met the last refusal
+    static_cast<void>(standby.line("running"));
+    ::kill(standby.pid(), SIGTERM);
+    EXPECT_EQ(standby.exit_code(), 0) << standby.err();
+}
+
+TEST_F(RotatedPassword, ends_a_standby_that_cannot_learn_the_new_one) {
+    server.command({"SET", "lock:job", "stranger", "EX", "600"});
+    for (const std::string script : {R"(KUNCI_REDIS_PASSWORD=first-token exec "$@")",
+                                     R"(echo first-token | KUNCI_REDIS_PASSWORD_FILE=/dev/stdin "$@")"}) {
+        SCOPED_TRACE(script);
+        demand(server, "first-token");
+        Arguments line{"-c", script, "sh", command_path};
+        for (const std::string& each :
+             run_arguments("job", {"--restart", "--operation-timeout", "10s"}, endless_job))
+            line.push_back(each);
+        Program standby{line, {.url = url, .program = "sh"}};
+        ASSERT_TRUE(poll_until([&] { return contains(standby.err(), "waiting: "); }, 60s));
+        demand(server, "second-token");
+        EXPECT_EQ(standby.exit_code(), 69);
+        EXPECT_TRUE(contains(standby.err(), "WRONGPASS")) << standby.err();
+    }
+}
+
 // Kubernetes links each file into `..data`, and renames a link to the new folder over that.
 TEST_F(RotatedPassword, is_found_by_a_relative_path_behind_a_swapped_link) {
     const auto publish = [this](const std::string& password) {

@@ -62,7 +62,8 @@ class AsioRuntime final : public Runtime {
   public:
     ~AsioRuntime() override { end(); }
 
-    Client client(const std::vector<std::string>& urls, ClientOptions options) override;
+    Client client(const std::vector<std::string>& urls, const HiredisOptions& connection,
+                  ClientOptions options) override;
 
     void stop() override {
         if (context_) context_->stop();
@@ -243,12 +244,14 @@ class AsioClient final : public Client::Any {
     AsioRuntime& runtime_;
 };
 
-Client AsioRuntime::client(const std::vector<std::string>& urls, ClientOptions options) {
+Client AsioRuntime::client(const std::vector<std::string>& urls, const HiredisOptions& connection,
+                           ClientOptions options) {
     if (!context_) {
         context_ = std::make_unique<asio::io_context>();
         start_threads();
     }
-    auto locks = make_lock_client(context_->get_executor(), hiredis_connections(urls), std::move(options));
+    auto locks =
+        make_lock_client(context_->get_executor(), hiredis_connections(urls, connection), std::move(options));
     return Client{std::make_unique<AsioClient>(std::move(locks), *this)};
 }
 

@@ -108,9 +108,10 @@ class BlockingRuntime final : public Runtime {
   public:
     explicit BlockingRuntime(bool own_refresher) : own_refresher_{own_refresher} {}
 
-    Client client(const std::vector<std::string>& urls, ClientOptions options) override {
+    Client client(const std::vector<std::string>& urls, const HiredisOptions& connection,
+                  ClientOptions options) override {
         return Client{std::make_unique<BlockingClient>(
-            make_lock_client(hiredis_connections(urls), std::move(options)), own_refresher_)};
+            make_lock_client(hiredis_connections(urls, connection), std::move(options)), own_refresher_)};
     }
     bool holds_in_child(const std::function<bool()>& check) override { return test::holds_in_child(check); }
 

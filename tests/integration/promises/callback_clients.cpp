@@ -40,8 +40,9 @@ class CallbackGuard final : public GuardOf<Real> {
 
 class CallbackClient final : public Client::Any {
   public:
-    CallbackClient(const std::vector<std::string>& urls, ClientOptions options)
-        : locks_{hiredis_connections(urls), std::move(options)} {}
+    CallbackClient(const std::vector<std::string>& urls, const HiredisOptions& connection,
+                   ClientOptions options)
+        : locks_{hiredis_connections(urls, connection), std::move(options)} {}
 
     std::optional<Guard> lock(std::string_view key, const LockOptions& given, Client::Busy busy,
                               std::error_code* error) override {
@@ -115,8 +116,9 @@ class CallbackClient final : public Client::Any {
 
 class CallbackRuntime final : public Runtime {
   public:
-    Client client(const std::vector<std::string>& urls, ClientOptions options) override {
-        return Client{std::make_unique<CallbackClient>(urls, std::move(options))};
+    Client client(const std::vector<std::string>& urls, const HiredisOptions& connection,
+                  ClientOptions options) override {
+        return Client{std::make_unique<CallbackClient>(urls, connection, std::move(options))};
     }
     bool holds_in_child(const std::function<bool()>& check) override { return test::holds_in_child(check); }
 };

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/hiredis_options.hpp>
 #include <kunci/kunci.hpp>
 
 #include <cstdint>
@@ -183,7 +184,8 @@ class Runtime {
     virtual ~Runtime() = default;
 
     /// More than one URL makes a Redlock.
-    [[nodiscard]] virtual Client client(const std::vector<std::string>& urls, ClientOptions options) = 0;
+    [[nodiscard]] virtual Client client(const std::vector<std::string>& urls,
+                                        const HiredisOptions& connection, ClientOptions options) = 0;
     /// Stops the loop and joins its threads.
     virtual void stop() {}
     /// Stops and destroys the loop. The next client gets a new one.

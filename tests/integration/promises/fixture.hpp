@@ -90,8 +90,9 @@ class Stage : public ::testing::Test {
     [[nodiscard]] bool is_shared() const { return form_.places > 1; }
 
     /// A client of this form for any servers. It has sent nothing yet.
-    [[nodiscard]] Client client_of(const std::vector<std::string>& urls, ClientOptions options) {
-        Client locks = runtime_->client(urls, std::move(options));
+    [[nodiscard]] Client client_of(const std::vector<std::string>& urls, ClientOptions options,
+                                   const HiredisOptions& connection = {}) {
+        Client locks = runtime_->client(urls, connection, std::move(options));
         locks.share(form_.places);
         return locks;
     }

@@ -101,6 +101,21 @@ TEST(LoneCaller, outlasts_an_unknown_error_only_without_a_limit_and_on_a_server_
     EXPECT_EQ(limited.asked.size() + new_client.asked.size() + forbidden.asked.size(), 3U);
 }
 
+TEST(LoneCaller, of_a_redlock_outlasts_refused_logins_only_if_a_quorum_of_them_may_change) {
+    for (const std::size_t fixed : {0U, 1U, 2U, 3U}) {
+        Attempt standby{Duration::max(), 50ms, {.nodes = 3, .ttl = 10s}};
+        standby.server_has_worked = true;
+        const auto server = [&](const Request& request, TimePoint now) -> Outcome {
+            kunci::Fault refusal = kunci::Fault::not_sent(Errc::wrong_password, "refused", "WRONGPASS");
+            refusal.login_may_change = request.node >= fixed;
+            if (!refusal.login_may_change || now < standby.start + 1min) return refusal;
+            return request.verb == Verb::set ? LeaseScript::ok() : LeaseScript::claimed();
+        };
+        EXPECT_EQ(standby.run(server), fixed < 2 ? Result::granted : Result::failed) << fixed;
+        EXPECT_LE(standby.asked.size(), 3 * 20U);
+    }
+}
+
 TEST(LoneCaller, of_a_redlock_that_backs_off_from_an_unknown_error_gives_back_only_a_round_with_a_grant) {
     for (const std::size_t sound_nodes : {0U, 1U}) {
         Attempt standby{Duration::max(), 50ms, {.nodes = 3, .ttl = 10s}};
