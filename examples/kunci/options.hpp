@@ -50,7 +50,7 @@ struct RunOptions {
     std::optional<TimeSpan> warn_after = std::nullopt;
     /// Goes back to waiting whenever the command ends or the lock is lost.
     bool restart = false;
-    /// The command gets SIGTERM this long before the lease expires. The default is a quarter of the ttl.
+    /// The command gets SIGTERM this long before the lease expires. The default depends on the ttl.
     std::optional<TimeSpan> grace = std::nullopt;
     int busy_exit_code = exit_code::busy;
     int trouble_exit_code = exit_code::trouble;

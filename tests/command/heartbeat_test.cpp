@@ -69,14 +69,32 @@ TEST(Heartbeat, can_be_switched_off) {
 TEST(Heartbeat, gives_the_job_more_time_when_the_server_falls_silent) {
     RedisServer server;
     const TimePoint begun = SteadyClock::now();
-    // The first refresh is due after 2 s. Without a heartbeat after 1 s, the job would have until 3 s.
+    // The first refresh is due after 2 s. Without a heartbeat after 1 s, the job would have until 2.4 s.
     Program program = start(server.url(), "k", {"--ttl", "6s", "--grace", "3s"});
     ASSERT_TRUE(has_refreshed(server, 1));
     server.pause();
     EXPECT_TRUE(poll_until([&] { return contains(program.err(), "being ended"); }, 30s));
-    EXPECT_GT(SteadyClock::now() - begun, 3500ms) << repeat_if_stalled(500ms);
+    EXPECT_GT(SteadyClock::now() - begun, 2900ms) << repeat_if_stalled(500ms);
     server.resume();
     EXPECT_EQ(program.exit_code(), 74);
+}
+
+TEST(Heartbeat, that_is_off_leaves_a_refresh_more_time_before_the_grace_begins) {
+    // The lease is 3.6 s. A grace of a quarter or a half of the ttl would begin after 2.6 s or 1.6 s.
+    RedisServer server;
+    const TimePoint begun = SteadyClock::now();
+    const Program usual = start(server.url(), "usual", {"--no-heartbeat", "--ttl", "4s"});
+    const Program longest =
+        start(server.url(), "longest", {"--no-heartbeat", "--ttl", "4s", "--grace", "2s"});
+    for (const Program* each : {&usual, &longest}) static_cast<void>(each->line("running"));
+    server.pause();
+    const auto time_until_end = [&](const Program& program) {
+        EXPECT_TRUE(poll_until([&] { return contains(program.err(), "being ended"); }, 30s));
+        return SteadyClock::now() - begun;
+    };
+    EXPECT_GT(time_until_end(longest), 1950ms);
+    EXPECT_GT(time_until_end(usual), 2900ms);
+    server.resume();
 }
 
 const Arguments evicting{"--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru"};

@@ -29,14 +29,18 @@ namespace {
 
 using namespace std::chrono_literals;
 
+/// The lease is 90 % of the ttl. Without a heartbeat each second, or if a second is much of the ttl, up to 33 % have passed
+/// when the next refresh is due. The grace must then be shorter. The default leaves 40 % for a failover and the retries
+/// after it, and the longest leaves 16 % for a slow refresh.
 [[nodiscard]] Duration grace_of(const RunOptions& options) {
     const Duration ttl = options.lock.ttl;
-    if (!options.grace) return ttl / 4;
+    const bool is_renewed_often = options.servers.client.heartbeat && ttl >= 4s;
+    if (!options.grace) return is_renewed_often ? ttl / 4 : ttl / 6;
     const Duration grace = options.grace->value();
     if (grace <= Duration::zero() || grace > ttl / 2) {
         throw std::invalid_argument("kunci: --grace must be more than 0, and at most half of --ttl");
     }
-    return grace;
+    return is_renewed_often ? grace : std::min(grace, ttl / 5 * 2);
 }
 
 [[nodiscard]] bool has_only_terminals() {

@@ -21,7 +21,7 @@ TEST_F(AsyncOperations, lock_gives_a_guard_that_holds_until_its_release) {
     const TimePoint before = locks_.now();
     AsyncLockGuard guard = loop_.await(locks_.lock("k", {.ttl = 1min}));
     EXPECT_TRUE(guard.held());
-    EXPECT_GT(guard.valid_until(), before + 59s);
+    EXPECT_GT(guard.valid_until(), before + 53s);
     EXPECT_LT(guard.remaining(), 1min);
     EXPECT_EQ(guard.fencing_token(), FencingToken{});
     EXPECT_EQ(server_.command({"GET", "lock:k"}).text(), guard.token().token());
@@ -181,7 +181,7 @@ TEST_F(AsyncOperations, a_token_is_updated_unless_it_is_const) {
     EXPECT_GT(ttl_left(), 9min);
     EXPECT_EQ(token.valid_until(), first_end);
     EXPECT_TRUE(loop_.await(locks_.refresh(token, 20min)));
-    EXPECT_GT(token.valid_until(), first_end + 18min);
+    EXPECT_GT(token.valid_until(), first_end + 17min);
 
     EXPECT_TRUE(loop_.await(locks_.release(token)));
     EXPECT_EQ(token.valid_until(), TimePoint::min());

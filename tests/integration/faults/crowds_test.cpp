@@ -202,7 +202,7 @@ TEST(Crowds, of_guards_far_from_the_server_are_all_kept_alive) {
     for (auto& guard : guards) guard.reset();
     set_round_trip(relay, 20ms);
     EXPECT_LT(time_of(take_all), handling + 1s + slack);
-    const TimePoint later = SteadyClock::now() + 9s;  // so they are watched for 6 s
+    const TimePoint later = SteadyClock::now() + 8700ms;  // so they are watched for 6 s
     const auto kept = [&](const auto& guard) { return guard && guard->valid_until() >= later; };
     EXPECT_TRUE(
         poll_until([&] { return std::ranges::all_of(guards, kept) || observer.count(Kind::lost) > 0; }, 20s));

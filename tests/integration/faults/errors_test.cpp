@@ -291,7 +291,7 @@ TEST(ErrorsOfTheLock, grant_that_comes_when_nothing_is_left_of_the_lease_is_none
     EXPECT_EQ(error, make_error_code(Errc::lease_lost)) << error.message();
     EXPECT_TRUE(gone(bench.server, "lock:k", slack));
     const auto guard = locks.lock("k", {.ttl = 2s, .auto_refresh = false});
-    EXPECT_LE(guard.remaining(), 2s - 150ms);
+    EXPECT_LE(guard.remaining(), 1800ms - 150ms);
 }
 
 }  // namespace

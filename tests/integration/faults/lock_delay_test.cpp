@@ -85,7 +85,7 @@ TEST_P(LockDelay, is_added_to_the_key_of_a_token_but_not_to_its_lease) {
     before = SteadyClock::now();
     EXPECT_TRUE(locks_->refresh(token, 10min));
     expect_ttl(1h + 10min, before);
-    EXPECT_GT(token.valid_until(), before + 9min);
+    EXPECT_GT(token.valid_until(), before + 8min);
     EXPECT_LE(token.valid_until(), SteadyClock::now() + 10min);
     EXPECT_TRUE(locks_->release(token));
     EXPECT_TRUE(other_->try_lock("k").was_free());
@@ -97,7 +97,7 @@ TEST_P(LockDelay, is_added_by_each_refresh_of_a_guard_whose_lease_follows_the_tt
         ASSERT_TRUE(is_refreshed(guard)) << repeat_if_stalled(300ms);
         EXPECT_LE(guard.remaining(), 1500ms);
         ASSERT_TRUE(guard.held()) << repeat_if_stalled(300ms);
-        expect_ttl(1h + 1500ms, guard.valid_until() - 1500ms);
+        expect_ttl(1h + 1500ms, guard.valid_until() - 1350ms);
     }
     static_cast<void>(guard.release());
     EXPECT_TRUE(other_->try_lock("k").was_free());

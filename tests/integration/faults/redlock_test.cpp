@@ -37,7 +37,7 @@ constexpr auto cleaned_up = 20s;
 
 /// Waits until a quorum has confirmed the lock by requests from after this call. Only then does a claimed key count.
 bool is_confirmed_again(const LockGuard& guard, Duration ttl) {
-    const TimePoint end_of_later_refresh = within(ttl);
+    const TimePoint end_of_later_refresh = within(ttl - ttl / 10);
     return poll_until([&] { return guard.valid_until() > end_of_later_refresh; }, 10s);
 }
 

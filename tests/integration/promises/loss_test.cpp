@@ -106,7 +106,7 @@ INSTANTIATE_TEST_SUITE_P(On, Loss, ::testing::ValuesIn(joined(all_refreshers, sh
 TEST_P(Loss, is_counted_from_before_the_command_less_the_allowance) {
     Client locks = client();
     for (const auto ttl : {50ms, 1000ms, 30000ms}) {
-        const Duration validity = Duration{ttl} - Duration{ttl} / 100 - 2ms;
+        const Duration validity = Duration{ttl} - Duration{ttl} / 10 - 2ms;
         const std::string key = "k" + std::to_string(ttl.count());
         const TimePoint before = SteadyClock::now();
         const Guard guard = locks.lock(key, {.ttl = ttl, .wait_timeout = 10s});

@@ -66,7 +66,7 @@ TEST_P(LostKeysOfOneServer, are_looked_for_once_a_second_and_the_observer_hears_
     Client locks = client(observed());
     const std::vector<Guard> guards = hold(locks, 10);
     const TimePoint start = SteadyClock::now();
-    const auto was_extended = [&](const Guard& each) { return each.valid_until() > start + 30s; };
+    const auto was_extended = [&](const Guard& each) { return each.valid_until() > start + 27s; };
     const auto heartbeats = [&] { return std::ranges::count_if(guards, was_extended); };
     ASSERT_TRUE(poll_until([&] { return heartbeats() >= 1; }, 2 * one_heartbeat + slack));
     let_pass(200ms);

@@ -58,7 +58,7 @@ TEST_P(Quorum, is_not_held_when_nothing_is_left_of_the_lease) {
     EXPECT_FALSE(locks.lock("k", {.ttl = 100ms}, error));
     EXPECT_TRUE(error);
     const Guard guard = locks.lock("k", {.ttl = 2s, .wait_timeout = 10s, .auto_refresh = false});
-    EXPECT_LE(guard.remaining(), 2s - 150ms);
+    EXPECT_LE(guard.remaining(), 1800ms - 150ms);
 }
 
 // go-redsync/redsync#147

@@ -76,8 +76,8 @@ TEST_P(Refreshing, counts_from_the_attempt_that_won_and_not_from_the_wait) {
     holder.acquire("k", {.ttl = 600ms, .wait_timeout = 10s, .limit = 1});
     const Guard guard = waiter.lock("k", {.ttl = 600ms, .wait_timeout = 10s});
     const Duration left = guard.remaining();
-    EXPECT_LT(600ms - left, slack);
-    EXPECT_LE(left, 594ms - 2ms);
+    EXPECT_LT(540ms - left, slack);
+    EXPECT_LE(left, 540ms - 2ms);
     let_pass(650ms);
     EXPECT_TRUE(guard.held()) << repeat_if_stalled(200ms) << "its refresher works from there";
 }

@@ -32,7 +32,7 @@ struct Flight {
 class LeaseLedger {
   public:
     explicit LeaseLedger(const protocol::LeaseTerms& terms)
-        : validity_{terms.ttl - terms.ttl / 100 - std::chrono::milliseconds{2}}, nodes_(terms.nodes) {}
+        : validity_{terms.ttl - terms.ttl / 10 - std::chrono::milliseconds{2}}, nodes_(terms.nodes) {}
 
     void note_request(const Flight& flight) {
         if (flight.asks_queue) return;
@@ -122,7 +122,7 @@ class LeaseLedger {
                 "a lock is released only by a release");
     }
 
-    Duration validity_;  // for the default drift of 1 %
+    Duration validity_;  // for the default drift of 10 %
     std::vector<Node> nodes_;
     bool has_ended_ = false;
     bool has_sent_release_ = false;

@@ -252,7 +252,7 @@ void check_lock_options(Input& input, const ClientOptions& client) {
 
 void check_client_options(Input& input) {
     ClientOptions client;
-    client.drift_factor = input.number({0.01, 0.0, 0.5, std::nextafter(1.0, 0.0), 1.0, -0.01, std::nan("")});
+    client.drift_factor = input.number({0.1, 0.0, 0.5, std::nextafter(1.0, 0.0), 1.0, -0.01, std::nan("")});
     client.operation_timeout = any_duration(input);
     const bool is_good =
         client.drift_factor >= 0 && client.drift_factor < 1 && client.operation_timeout.value() > 0ns;

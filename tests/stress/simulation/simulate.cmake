@@ -25,6 +25,8 @@ add_simulation(storm_on_three_servers 4000 --storm --servers 3 --seed 16000)
 
 add_simulation(plain 2000 --plain --servers 1)
 add_simulation(far_away 1000 --far --servers 1)
+add_simulation(slewed_clocks 500 --slewed-clocks --long-holds --servers 1)
+add_simulation(event_loop_slewed_clocks_on_three_servers 250 --event-loop --slewed-clocks --servers 3)
 add_simulation(long_holds 1000 --long-holds --servers 1)
 add_simulation(long_holds_on_three_servers 500 --long-holds --plain --servers 3)
 

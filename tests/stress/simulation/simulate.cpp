@@ -41,7 +41,8 @@ namespace {
 
 constexpr std::string_view usage =
     R"(usage: kunci_simulate [--servers N] [--clients N] [--threads N] [--seed N] [--schedules N | --seconds N]
-                      [--storm] [--plain] [--far] [--long-holds] [--moving-names | --failovers | --wipes]
+                      [--storm] [--plain] [--far] [--slewed-clocks] [--long-holds]
+                      [--moving-names | --failovers | --wipes]
                       [--event-loop] [--own-refresher] [--kinds] [--lock-delay] [--default-ttl] [--no-heartbeat]
                       [--batches | --burst | --guards | --ledger | --lone-caller | --scenarios [--simplest] |
                        --sharers | --survival | --turns | --unequal | --upkeep]
@@ -58,6 +59,7 @@ test that shows the same; and exits with 1. If an assertion fails, prints that c
 --storm      in short worlds in which many commands go wrong, without fencing tokens
 --plain      without fencing tokens, so that a lock begins with SET
 --far        messages take from 10 to 100 ms
+--slewed-clocks  clocks run up to 5 % fast or slow, and the allowance for drift is the default
 --long-holds  a holder needs several refreshes, and cuts and crashes are more frequent
 --moving-names  now and then the name of one server leads to another
 --failovers  now and then a replica takes the place of a server, and may lack its latest writes
@@ -107,10 +109,18 @@ testing::Schedule simulate_simplest(const testing::World& world, std::uint64_t s
                     : simulate_scenario(world, seed, trace);
 }
 
+/// The default allowance for drift is so large that it would hide a lease that is too long by some round trips. This one is
+/// just enough for the clocks of a `World`.
+testing::World world_with_tight_leases() {
+    testing::World world;
+    world.client.drift_factor = 0.01;
+    return world;
+}
+
 struct Settings {
     std::string command;  // the program, and the arguments that describe the world
     Simulate simulate = testing::simulate;
-    testing::World world;
+    testing::World world = world_with_tight_leases();
     bool mixes_kinds = false;
     std::uint64_t seed = 1;
     std::uint64_t schedules = 1000;
@@ -134,6 +144,12 @@ void raise_storm(testing::World& world) {
 void move_far_away(testing::World& world) {
     world.shortest_latency = std::chrono::milliseconds{10};
     world.longest_latency = std::chrono::milliseconds{100};
+}
+
+/// Two clocks then differ by up to 9.9 %, which is just within the default allowance.
+void slew_clocks(testing::World& world) {
+    world.client.drift_factor = ClientOptions{}.drift_factor;
+    world.clock_error = 0.052;
 }
 
 /// A hold that is shorter than the TTL outlasts every outage, and never needs its refreshes.
@@ -187,6 +203,7 @@ std::vector<Option> options_of_world(Settings& settings) {
             {"--storm", [&](auto) { raise_storm(world); }},
             {"--plain", [&](auto) { world.lock.fencing = false; }},
             {"--far", [&](auto) { move_far_away(world); }},
+            {"--slewed-clocks", [&](auto) { slew_clocks(world); }},
             {"--long-holds", [&](auto) { hold_for_long(world); }},
             {"--moving-names", [&](auto) { world.likelihoods.moved_name = 1; }},
             {"--failovers", [&](auto) { world.likelihoods.failover = 4; }},

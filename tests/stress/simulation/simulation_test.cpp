@@ -347,7 +347,7 @@ TEST_CASE("a written test keeps the kinds of lock") {
 // ---- beyond what locks on Redis can promise: "What Redlock assumes" in the guide ----
 
 TEST_CASE("clocks that are further apart than their allowance break the rule that exclusion follows from") {
-    const World world{.servers = 3, .clock_error = 0.05};
+    const World world{.servers = 3, .clock_error = 0.2};
     const auto found = find_broken(world, 100);
     REQUIRE(found);
     CHECK(found->broken->name == "containment");

@@ -170,9 +170,9 @@ TEST(DistributedLock, keeps_its_label_when_it_asks_again) {
 }
 
 TEST(DistributedLock, uses_the_drift_factor_of_the_client) {
-    ModelBench bench{{.drift_factor = 0.1}};
+    ModelBench bench{{.drift_factor = 0.2}};
     const TimePoint now = bench.clock.now();
-    EXPECT_EQ(bench.locks.acquire("k", {.ttl = 10s}).valid_until(), now + 9s - 2ms);
+    EXPECT_EQ(bench.locks.acquire("k", {.ttl = 10s}).valid_until(), now + 8s - 2ms);
 }
 
 TEST(DistributedLock, refuses_client_options_that_make_no_sense) {
@@ -240,7 +240,7 @@ TEST(DistributedLock, is_not_locked_out_by_its_own_lost_reply) {
     const auto token = bench.locks.acquire("k", {.ttl = 10s, .wait_timeout = 3s});
     EXPECT_EQ(bench.server.command({"GET", "lock:k"}).text(), token.token());
     // Counted from the command that was answered, not from the lost one.
-    EXPECT_EQ(token.valid_until(), bench.clock.now() + 10s - 100ms - 2ms);
+    EXPECT_EQ(token.valid_until(), bench.clock.now() + 10s - 1s - 2ms);
     EXPECT_TRUE(bench.locks.release(token));
 }
 
@@ -349,7 +349,7 @@ TEST(DistributedLock,
      does_not_revive_a_token_by_a_reply_that_came_too_late_nor_takes_the_key_from_its_copies) {
     ModelBench bench;
     auto token = bench.locks.acquire("k", {.ttl = 1s});
-    bench.clock.advance(900ms);
+    bench.clock.advance(810ms);
     bench.faults.delay(89ms, {.command = "EVALSHA"});  // past valid_until, before the server ends the key
     const kunci::LockToken copy = token;
     EXPECT_EQ(code_of([&] { static_cast<void>(bench.locks.refresh(token, 60s)); }), Errc::maybe_executed)
@@ -453,7 +453,7 @@ TEST(DistributedLock, tells_its_observer_everything_but_the_secret) {
     const auto seen = bench.observer.seen();
     EXPECT_EQ(seen[0].key, "lock:k");
     EXPECT_EQ(seen[0].event.attempts, 1U);
-    EXPECT_EQ(seen[0].event.validity_left, 10s - 100ms - 2ms);
+    EXPECT_EQ(seen[0].event.validity_left, 10s - 1s - 2ms);
     EXPECT_EQ(seen[1].event.error, Errc::lock_held);
     EXPECT_EQ(seen[3].event.error, Errc::unreachable);
     EXPECT_FALSE(seen[3].detail.empty());

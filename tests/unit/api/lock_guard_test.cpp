@@ -105,9 +105,9 @@ TEST(LockGuard, is_valid_until_the_instant_of_the_design_to_the_nanosecond) {
     ModelBench bench;
     const TimePoint before = bench.clock.now();
     auto guard = bench.locks.lock("k", {.ttl = 10s, .auto_refresh = false});
-    EXPECT_EQ(guard.valid_until(), before + 10s - 100ms - 2ms);
-    EXPECT_EQ(guard.remaining(), 10s - 100ms - 2ms);
-    bench.clock.advance(10s - 100ms - 2ms - 1ns);
+    EXPECT_EQ(guard.valid_until(), before + 10s - 1s - 2ms);
+    EXPECT_EQ(guard.remaining(), 10s - 1s - 2ms);
+    bench.clock.advance(10s - 1s - 2ms - 1ns);
     EXPECT_TRUE(guard.held());
     EXPECT_EQ(guard.remaining(), 1ns);
     EXPECT_FALSE(guard.stop_token().stop_requested());
@@ -123,7 +123,7 @@ TEST(LockGuard, counts_from_before_the_command_was_sent) {
     const TimePoint before = bench.clock.now();
     bench.faults.delay(300ms);
     auto guard = bench.locks.lock("k", {.ttl = 10s});
-    EXPECT_EQ(guard.valid_until(), before + 10s - 100ms - 2ms);
+    EXPECT_EQ(guard.valid_until(), before + 10s - 1s - 2ms);
 }
 
 TEST(LockGuard, does_not_refresh_when_that_is_switched_off) {

@@ -29,7 +29,7 @@ using Phase = Lease::Phase;
 using Try = Lease::Try;
 
 constexpr LeaseTerms five_nodes{.nodes = 5, .ttl = 10s};
-constexpr Duration ten_second_validity = 10s - 100ms - 2ms;
+constexpr Duration ten_second_validity = 10s - 1s - 2ms;
 
 TEST(LeaseOnFiveNodes, asks_all_at_once) {
     LeaseScript s{five_nodes};

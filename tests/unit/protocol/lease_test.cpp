@@ -28,7 +28,7 @@ using Try = Lease::Try;
 using Release = Lease::Release;
 
 constexpr LeaseTerms ten_seconds{.ttl = 10s};
-constexpr Duration validity = 10s - 100ms - 2ms;
+constexpr Duration validity = 10s - 1s - 2ms;
 
 // ---- acquiring ----
 

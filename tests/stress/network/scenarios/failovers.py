@@ -37,11 +37,11 @@ def master_dies(rig: Rig, kind: type[Replicated], ttl: float) -> None:
     died = now()
     switched = await_failover(deployment)
     rig.expect_grants("granted after the switch", probes, switched, RECOVERY + CLUSTER_LEARNS)
-    shortest_lease = ttl * 2 / 3
+    shortest_lease = 0.9 * ttl - ttl / 3
     if switched - died >= shortest_lease:  # as when two sentinels split their vote, and must elect again
         rig.report.show(f"the failover took {switched - died:.1f} s, which no lease has to outlast")
         return
-    time.sleep(shortest_lease)  # until each lease from the old master has ended
+    time.sleep(max(0.0, died + 0.9 * ttl - now()))  # until each lease from the old master has ended
     rig.expect_locks_kept(holders, slack=1)
 
 

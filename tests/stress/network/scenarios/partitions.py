@@ -44,7 +44,7 @@ def partition(
 def short_outage(rig: Rig) -> None:
     """An outage costs no lock if it ends early enough for one recovery before the oldest lease does."""
     ttl, pairs = 15, 3
-    shortest_lease = 0.99 * ttl - ttl / 3  # just before a refresh
+    shortest_lease = 0.9 * ttl - ttl / 3  # just before a refresh
     url = rig.deploy(Single).url()
     host = rig.network.add_host("a")
     holders = []

@@ -48,12 +48,12 @@ std::vector<NodeIndex> nodes_asked(Lease lease) {
 }
 
 TEST(ClientStateTest, makes_terms_from_the_options_of_the_client_and_of_the_lock) {
-    const ClientState client{{.drift_factor = 0.1, .operation_timeout = 2s}, {"a", "b", "c"}, 100h};
+    const ClientState client{{.drift_factor = 0.2, .operation_timeout = 2s}, {"a", "b", "c"}, 100h};
     const LeaseTerms terms =
         client.terms_of({.ttl = 9001us, .fencing = true, .max_hold = 5s, .hold_at_least = 3s});
     EXPECT_EQ(terms.nodes, 3U);
     EXPECT_EQ(terms.ttl, 10ms);
-    EXPECT_EQ(terms.validity(), 7ms);
+    EXPECT_EQ(terms.validity(), 6ms);
     EXPECT_EQ(terms.operation_timeout, 2s);
     EXPECT_EQ(terms.max_hold, 5s);
     EXPECT_EQ(terms.hold_at_least, 3s);

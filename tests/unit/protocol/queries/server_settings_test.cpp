@@ -69,7 +69,7 @@ TEST_F(ServerSettingsTest, blame_eviction_only_for_a_missing_key) {
 TEST_F(ServerSettingsTest, blame_slow_sentinels_only_for_an_outage_and_a_short_ttl) {
     answer(Reply::string(""));
     settings_.note_failover_delay(30s);
-    settings_.warn_of_failover(60s);
+    settings_.warn_of_failover(65s);
     EXPECT_TRUE(settings_.take_warnings().empty());
     settings_.warn_of_failover(30s);
     settings_.warn_of_failover(20s);
@@ -77,7 +77,9 @@ TEST_F(ServerSettingsTest, blame_slow_sentinels_only_for_an_outage_and_a_short_t
     ASSERT_EQ(warnings.size(), 1U);
     EXPECT_TRUE(mentions(warnings[0].words, "use a ttl of 99000 ms"));
     EXPECT_TRUE(mentions(settings_.likely_cause_of_loss(0, unreachable_, 30s), "down-after-milliseconds"));
-    EXPECT_EQ(settings_.likely_cause_of_loss(0, unreachable_, 60s), "");
+    // Its lease is 56.7 s. Less 21 s before a refresh and 3.15 s before a retry, that is under the 33 s of a failover.
+    EXPECT_NE(settings_.likely_cause_of_loss(0, unreachable_, 63s), "");
+    EXPECT_EQ(settings_.likely_cause_of_loss(0, unreachable_, 65s), "");
     EXPECT_EQ(settings_.likely_cause_of_loss(0, missing_, 30s), "");
 }
 

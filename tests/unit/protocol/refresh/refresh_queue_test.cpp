@@ -84,7 +84,7 @@ TEST(RefreshQueueTest, gives_each_outcome_to_the_lease_that_asked) {
     EXPECT_NE(sent[0].id, sent[1].id);
     rig.answer(sent[1]);
     EXPECT_EQ(rig.leases[0]->outcomes, 0);
-    EXPECT_GT(rig.leases[1]->script.lease.valid_until(), rig.now + 29s);
+    EXPECT_GT(rig.leases[1]->script.lease.valid_until(), rig.now + 26s);
     EXPECT_EQ(rig.queue.wake_at(rig.now), rig.leases[1]->script.lease.wake_at());
 }
 

@@ -6,6 +6,7 @@
 #include <kunci/connection/server_info.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/printable.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/scripts/script.hpp>
@@ -147,9 +148,14 @@ class ServerSettings {
     /// The sentinels take up to 3 s to elect and promote. The guide advises a ttl of three times the result.
     [[nodiscard]] Duration length_of_failover() const { return failover_delay_ + std::chrono::seconds{3}; }
 
-    /// The master may die just before a refresh, which leaves two thirds of the ttl.
+    /// The master may die just before a refresh, and the last retry may fail just before the failover ends. With the default
+    /// allowance for drift, that leaves a little more than half of the ttl.
     [[nodiscard]] Duration least_ttl() const {
-        return failover_delay_ > Duration::zero() ? length_of_failover() / 2 * 3 : Duration::zero();
+        if (failover_delay_ <= Duration::zero()) return Duration::zero();
+        const LeaseTerms usual;
+        const Duration survived =
+            usual.validity() - usual.refresh_interval() - usual.refresh_retry_interval();
+        return length_of_failover() / 100 * (100 * usual.ttl / survived + 1);  // rounded up to a per cent
     }
 
     [[nodiscard]] static std::string in_ms(Duration time) {
