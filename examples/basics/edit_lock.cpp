@@ -32,7 +32,7 @@ kunci::LockPage open_edits(const kunci::LockAdmin& admin, const std::string& cur
 
 /// `key` and `tenure` come back from the form in a row of that table.
 bool take_away(const kunci::LockAdmin& admin, const std::string& key, const std::string& tenure) {
-    return static_cast<bool>(admin.break_lock(key, tenure));
+    return static_cast<bool>(admin.break_lock(key, tenure, {.notice = 0s}));
 }
 // [/list]
 

@@ -85,7 +85,7 @@ struct ReleaseOptions {
 struct BreakOptions {
     ServerOptions servers = {};
     LockSelection selection = {};  ///< Its `names` are the keys as they were typed.
-    TimeSpan notice = kunci::BreakOptions{}.notice;
+    std::optional<TimeSpan> notice = std::nullopt;
     bool yes = false;
     bool dry_run = false;
     bool json = false;

@@ -26,7 +26,7 @@ using namespace std::chrono_literals;
 constexpr std::string_view usage =
     R"(usage: kunci_benchmark_breaking [--quick]
 
-How long LockAdmin::select and break_locks take together for 10 000 locks of one prefix, with the default notice of 1.5 s,
+How long LockAdmin::select and break_locks take together for 10 000 locks of one prefix, with a notice of 1.5 s,
 on one server and on three, over links of up to 10 ms there and back: medians of three in seconds (minimum to maximum).
 There are no bounds. --quick only shows that everything runs.
 
@@ -43,7 +43,7 @@ Times<std::ratio<1>> measure_on(std::size_t count, std::chrono::milliseconds del
     }
     const int locks = quick ? 100 : 10'000;
     const LockAdmin admin{urls, {.operation_timeout = 10s}};
-    const BreakOptions options = quick ? BreakOptions{.notice = 10ms} : BreakOptions{};
+    const BreakOptions options{.notice = quick ? 10ms : 1500ms};
     Times<std::ratio<1>> times;
     for (int round = 0; round < (quick ? 1 : 3); ++round) {
         const char* script =

@@ -47,7 +47,7 @@ class BreakMany : public ::testing::Test {
 };
 
 TEST_F(BreakMany, frees_the_locks_of_a_dead_host) {
-    const Result result = kunci_on(server_, {"break", "--label-prefix", "web-3:", "--yes"});
+    const Result result = kunci_on(server_, {"break", "--label-prefix", "web-3:", "--yes", "--notice=10ms"});
     EXPECT_EQ(result.exit_code, 0) << result.err;
     expect_cells(result.out, "job:2", {{"HOLDER", "web-3:job:2"}, {"STATE", "held"}});
     EXPECT_PRED2(contains, result.out, "\nbroke 3 of 3 locks at 127.0.0.1:");
@@ -60,7 +60,9 @@ TEST_F(BreakMany, leaves_the_record_of_run_every_to_a_break_of_that_one_key) {
     EXPECT_FALSE(contains(kunci_on(server_, {"status"}).out, "digest"));
     EXPECT_EQ(break_at_once({"--all"}).exit_code, 0);
     EXPECT_EQ(server_.cli({"EXISTS", "lock:digest@kunci-next-run"}), "1");
-    EXPECT_FALSE(contains(break_at_once({"digest@kunci-next-run"}).err, "live holder"));
+    const std::size_t writes = server_.executed("set");
+    EXPECT_EQ(kunci_on(server_, {"break", "digest@kunci-next-run", "--yes"}).err, "");
+    EXPECT_EQ(server_.executed("set"), writes) << "nobody would hear a notice";
     EXPECT_EQ(server_.cli({"EXISTS", "lock:digest@kunci-next-run"}), "0");
 }
 

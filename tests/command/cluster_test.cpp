@@ -57,7 +57,8 @@ TEST(CommandWithCluster, every_subcommand_reaches_each_master) {
     EXPECT_EQ(kunci_on(url, {"status", "--json"}).document()["locks"].size(), 2U);
     EXPECT_EQ(kunci_on(url, {"release", b, "--token", "token-b"}).out, "released\n");
     cluster.second().command({"SET", "lock:" + b, std::string(32, 'b'), "PX", "600000"});
-    EXPECT_PRED2(contains, kunci_on(url, {"break", b, "--yes"}).out, "has had time to notice");
+    EXPECT_PRED2(contains, kunci_on(url, {"break", b, "--yes", "--notice=10ms"}).out,
+                 "broken; its holder notices");
     EXPECT_EQ(cluster.second().command({"EXISTS", "lock:" + b}).integer(), 0);
 
     for (const Arguments& status : {Arguments{"status", b}, Arguments{"status"}}) {

@@ -33,7 +33,7 @@ void expect_no_overlap_after_break(const std::string& urls, const Arguments& opt
     Program next{run_arguments("k", with_limits({"--wait-timeout", "1m"}),
                                {"sh", "-c", "kill -0 $0 2>/dev/null && echo beside || echo alone", process}),
                  {.url = urls}};
-    EXPECT_EQ(kunci_on(urls, {"break", "k", "--yes"}).exit_code, 0);
+    EXPECT_EQ(kunci_on(urls, {"break", "k", "--yes", "--notice=1.5s"}).exit_code, 0);
     EXPECT_EQ(next.exit_code(), 0) << next.err();
     EXPECT_EQ(next.out(), "alone\n") << repeat_if_stalled(200ms);
     EXPECT_EQ(first.exit_code(), 74);

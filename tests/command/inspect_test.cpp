@@ -41,7 +41,7 @@ template <typename Action>
 Result break_and_answer(const RedisServer& server, std::string_view answer, Action before_answer,
                         std::vector<std::string> arguments = {"break", "k"}) {
     const PseudoTerminal terminal;
-    arguments.insert(arguments.end(), {"--operation-timeout", "10s"});
+    arguments.insert(arguments.end(), {"--notice=10ms", "--operation-timeout", "10s"});
     Program program{arguments, {.url = server.url(), .input = terminal.path()}};
     EXPECT_TRUE(poll_until([&] { return contains(program.err(), "Break it? [y/N]"); }, 60s)) << program.err();
     before_answer(program);
@@ -333,7 +333,7 @@ TEST(Break, refuses_without_a_terminal_or_yes) {
     EXPECT_EQ(refused.exit_code, 64);
     EXPECT_TRUE(contains(refused.err, "--yes")) << refused.err;
     EXPECT_TRUE(locks.refresh(token, never_long));
-    EXPECT_EQ(kunci_on(server, {"break", "k", "--yes"}).exit_code, 0);
+    EXPECT_EQ(kunci_on(server, {"break", "k", "--yes", "--notice=10ms"}).exit_code, 0);
     EXPECT_FALSE(locks.refresh(token, never_long));
     const Result free = kunci_on(server, {"break", "k"});
     EXPECT_EQ(free.exit_code, 0);
@@ -344,7 +344,7 @@ TEST(Break, also_takes_away_what_is_no_lock_if_it_can_compare_it) {
     const RedisServer server;
     for (const std::string& value : {std::string(32, 'a'), std::string{"foreign"}, std::string{"released"}}) {
         server.command({"SET", "lock:k", value});
-        EXPECT_EQ(kunci_on(server, {"break", "k", "--yes"}).exit_code, 0) << value;
+        EXPECT_EQ(kunci_on(server, {"break", "k", "--yes", "--notice=10ms"}).exit_code, 0) << value;
         EXPECT_EQ(server.command({"EXISTS", "lock:k"}).integer(), 0) << value;
     }
     server.command({"RPUSH", "lock:list", "1"});
@@ -363,7 +363,7 @@ TEST(Break, works_while_most_servers_answer) {
     const LockToken token = locks.acquire("k", {.ttl = never_long});
     ASSERT_TRUE(servers.all_have("lock:k"));
     servers[2].kill();
-    EXPECT_EQ(kunci_on(servers.urls(), {"break", "k", "--yes"}).exit_code, 0);
+    EXPECT_EQ(kunci_on(servers.urls(), {"break", "k", "--yes", "--notice=10ms"}).exit_code, 0);
     EXPECT_FALSE(locks.refresh(token, never_long));
     servers[1].kill();
     const Result trouble = kunci_on(servers.urls(), {"break", "k", "--yes", "--json"});
@@ -371,7 +371,7 @@ TEST(Break, works_while_most_servers_answer) {
     EXPECT_EQ(trouble.document()["broken"], false);
     EXPECT_TRUE(trouble.document().contains("error"));
     servers[0].command({"SET", "lock:k", std::string(32, 'a')});
-    const Result partly = kunci_on(servers.urls(), {"break", "k", "--yes"});
+    const Result partly = kunci_on(servers.urls(), {"break", "k", "--yes", "--notice=10ms"});
     EXPECT_EQ(partly.exit_code, 69);
     EXPECT_TRUE(contains(partly.err, "may be broken or not")) << partly.err;
 }

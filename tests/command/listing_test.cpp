@@ -273,7 +273,7 @@ TEST(NameWithPrefix, means_the_lock_in_status_break_and_release) {
     const RedisServer server;
     server.command({"SET", "lock:job", some_token});
     EXPECT_TRUE(kunci_on(server, {"status", "lock:job"}).out.starts_with("job: held\n"));
-    EXPECT_EQ(kunci_on(server, {"break", "lock:job", "--yes"}).exit_code, 0);
+    EXPECT_EQ(kunci_on(server, {"break", "lock:job", "--yes", "--notice=10ms"}).exit_code, 0);
     EXPECT_EQ(server.cli({"EXISTS", "lock:job"}), "0");
     server.command({"SET", "lock:job", some_token});
     EXPECT_EQ(kunci_on(server, {"release", "lock:job", "--token", some_token}).out, "released\n");

@@ -25,12 +25,13 @@ namespace kunci::test::notice {
 using namespace std::chrono_literals;
 
 constexpr std::chrono::milliseconds time_to_notice{1500};
-const Arguments break_k = with_limits({"break", "k", "--yes"});
+const Arguments break_k = with_limits({"break", "k", "--yes", "--notice=1.5s"});
+const Arguments break_by_default = with_limits({"break", "k", "--yes"});
 const std::string some_token(32, 'a');
 
 /// Waits until a break has replaced the key on `server`.
-[[nodiscard]] bool is_given_notice(const RedisServer& server) {
-    return poll_until([&] { return server.command({"GET", "lock:k"}).text() == "released"; }, 10s);
+[[nodiscard]] bool is_given_notice(const RedisServer& server, const char* mark = "released") {
+    return poll_until([&] { return server.command({"GET", "lock:k"}).text().ends_with(mark); }, 10s);
 }
 
 /// In a stall of this length, a test can miss the time for which a break takes the lock.
@@ -65,9 +66,21 @@ TEST_F(Notice, keeps_others_out_and_is_over_when_break_returns) {
     EXPECT_EQ(breaker.exit_code(), 0);
     EXPECT_TRUE(is_free());
     EXPECT_GE(SteadyClock::now() - begun, time_to_notice);
-    for (const char* words :
-         {"has had time to notice", "longer ttl", "no heartbeat", "older", "further locks"})
-        EXPECT_PRED2(contains, breaker.out(), words);
+    EXPECT_PRED2(contains, breaker.out(), "its holder notices at the next refresh");
+    EXPECT_FALSE(contains(breaker.err(), "12s")) << breaker.err();
+}
+
+TEST_F(Notice, says_beforehand_how_long_it_lasts_by_default) {
+    for (const Arguments& arguments : {break_by_default, with_limits({"break", "--all", "--yes"})}) {
+        server_.command({"SET", "lock:k", some_token, "EX", "600"});
+        const TimePoint begun = SteadyClock::now();
+        const Program breaker{server_, arguments};
+        ASSERT_TRUE(is_given_notice(server_, "/being broken"));
+        const std::chrono::milliseconds left{server_.command({"PTTL", "lock:k"}).integer()};
+        EXPECT_LE(left, 12s);
+        EXPECT_GE(left + (SteadyClock::now() - begun), 12s - 2ms);
+        EXPECT_TRUE(poll_until([&] { return contains(breaker.err(), "the break takes up to 12s"); }, 60s));
+    }
 }
 
 TEST_F(Notice, ends_by_itself_if_break_is_killed) {
@@ -134,8 +147,8 @@ TEST_F(Notice, is_given_by_a_server_that_is_out_of_memory) {
 TEST_F(Notice, is_not_claimed_if_the_key_could_only_be_deleted) {
     server_.command({"ACL", "SETUSER", "janitor", "on", ">sesame", "+@all", "-set", "~*"});
     static_cast<void>(locks_.acquire("k", {.ttl = 1h}));
-    const Result result = result_of(
-        Program{break_k, {.url = "redis://janitor:sesame@127.0.0.1:" + std::to_string(server_.port())}});
+    const Result result = result_of(Program{
+        break_by_default, {.url = "redis://janitor:sesame@127.0.0.1:" + std::to_string(server_.port())}});
     EXPECT_EQ(result.exit_code, 0) << result.err;
     EXPECT_PRED2(contains, result.out, "broken; its holder notices at the next refresh");
     EXPECT_TRUE(is_free());
@@ -148,9 +161,11 @@ TEST_F(Notice, does_not_prolong_a_key_that_ends_sooner) {
     ASSERT_TRUE(poll_until([&] { return contains(breaker.err(), "Break it?"); }, 60s));
     server_.command({"PEXPIRE", "lock:k", "900"});
     terminal.type("y\n");
-    ASSERT_TRUE(is_given_notice(server_)) << repeat_if_stalled(missed_notice);
+    ASSERT_TRUE(is_given_notice(server_, "/being broken")) << repeat_if_stalled(400ms);
     EXPECT_LE(server_.command({"PTTL", "lock:k"}).integer(), 901);
     EXPECT_EQ(breaker.exit_code(), 0);
+    for (const char* words : {"with the default ttl has had time to notice", "longer ttl"})
+        EXPECT_PRED2(contains, breaker.out(), words);
     EXPECT_TRUE(is_free());
 }
 
@@ -159,8 +174,9 @@ TEST_F(Notice, is_left_out_if_nobody_would_hear_it) {
          Arguments{"released", some_token + "/next waiter", "of another library"}) {
         server_.command({"SET", "lock:k", value, "EX", "600"});
         const std::size_t writes = server_.executed("set");
-        const Result result = result_of(Program{server_, break_k});
+        const Result result = result_of(Program{server_, break_by_default});
         EXPECT_TRUE(result.out.ends_with("\nbroken\n")) << result.out << result.err;
+        EXPECT_EQ(result.err, "");
         EXPECT_EQ(server_.executed("set"), writes) << value;
         EXPECT_TRUE(is_free());
     }
@@ -190,9 +206,11 @@ TEST(NoticeWithoutScripts, is_given_by_the_servers_own_command) {
         return Reply::status("OK");
     }};
     server.real_server().command({"SET", "lock:k", some_token, "EX", "600"});
+    const TimePoint begun = SteadyClock::now();
     const Result result = result_of(Program{break_k, {.url = server.url()}});
-    EXPECT_PRED2(contains, result.out, "has had time to notice") << result.err;
+    EXPECT_EQ(result.exit_code, 0) << result.err;
     EXPECT_TRUE(is_replaced);
+    EXPECT_GE(SteadyClock::now() - begun, time_to_notice);
 }
 
 }  // namespace kunci::test::notice

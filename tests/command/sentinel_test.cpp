@@ -63,7 +63,8 @@ TEST(CommandWithSentinel, every_subcommand_finds_the_master_although_a_sentinel_
     master.command({"SET", "lock:b", std::string(32, 'b'), "PX", "600000"});
     EXPECT_EQ(kunci_on(url, {"status", "--json"}).document()["locks"].size(), 2U);
     EXPECT_EQ(kunci_on(url, {"release", "a", "--token", "token-a"}).exit_code, 0);
-    EXPECT_PRED2(contains, kunci_on(url, {"break", "b", "--yes"}).out, "has had time to notice");
+    EXPECT_PRED2(contains, kunci_on(url, {"break", "b", "--yes", "--notice=10ms"}).out,
+                 "broken; its holder notices");
     EXPECT_EQ(master.command({"EXISTS", "lock:a", "lock:b"}).integer(), 0);
 }
 

@@ -183,7 +183,7 @@ TEST_F(UrlFile, serves_every_subcommand) {
     const std::vector<std::pair<Arguments, std::string>> cases{
         {{"status", "k"}, "k: held"},
         {{"release", "k", "--token", token}, "released"},
-        {{"break", "k", "--yes"}, "k: held"},
+        {{"break", "k", "--yes", "--notice=10ms"}, "k: held"},
         {{"doctor"}, address}};
     for (const auto& [arguments, expected] : cases) {
         for (const bool by_option : {true, false}) {

@@ -67,7 +67,8 @@ class Sharing : public ::testing::Test {
     /// Runs `kunci break k`, and calls `meanwhile` before it answers the question.
     [[nodiscard]] int break_after(const auto& meanwhile) const {
         const PseudoTerminal terminal;
-        Program program{with_limits({"break", "k"}), {.url = server_.url(), .input = terminal.path()}};
+        Program program{with_limits({"break", "k", "--notice=10ms"}),
+                        {.url = server_.url(), .input = terminal.path()}};
         EXPECT_TRUE(poll_until([&] { return contains(program.err(), "Break it?"); }, 60s)) << program.err();
         meanwhile();
         terminal.type("y\n");
@@ -219,7 +220,7 @@ TEST_F(Sharing, release_ends_one_holder_and_break_ends_all) {
 
 TEST_F(Sharing, break_ends_a_large_group) {
     for (int i = 0; i < 200; ++i) static_cast<void>(locks_.acquire("k", {.ttl = 1h, .shared = true}));
-    EXPECT_EQ(kunci_on(server_, {"break", "k", "--yes"}).exit_code, 0);
+    EXPECT_EQ(kunci_on(server_, {"break", "k", "--yes", "--notice=10ms"}).exit_code, 0);
     EXPECT_FALSE(locks_.holders("k").locked);
 }
 
@@ -259,7 +260,7 @@ TEST(SharingOnSeveralServers, has_readers_without_a_fencing_token_and_no_limit) 
     EXPECT_PRED2(contains, limited.err, "could each get a quorum");
 
     EXPECT_PRED2(contains, kunci_on(servers.urls(), {"status", "k"}).out, " a, with ");
-    EXPECT_EQ(kunci_on(servers.urls(), {"break", "k", "--yes"}).exit_code, 0);
+    EXPECT_EQ(kunci_on(servers.urls(), {"break", "k", "--yes", "--notice=10ms"}).exit_code, 0);
     EXPECT_FALSE(locks.refresh(reader, 1h));
 }
 

@@ -20,6 +20,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <future>
+#include <optional>
 #include <stdexcept>
 #include <stop_token>
 #include <string>
@@ -34,7 +35,7 @@ const BreakOptions at_once{.notice = 0s};
 const BreakOptions safely{.notice = BreakOptions::until_lease_ends};
 
 /// Cancels one call at its first report of progress, so that a test need not await the `notice`.
-BreakOptions cancelled_after_first_round(TimeSpan notice) {
+BreakOptions cancelled_after_first_round(std::optional<TimeSpan> notice) {
     std::stop_source stop;
     return {.notice = notice,
             .cancel = stop.get_token(),
@@ -246,6 +247,64 @@ TEST_F(AdminBreak, keeps_the_lock_taken_for_the_notice_or_the_rest_of_the_lease)
     EXPECT_TRUE(admin_.status("d").is_free());
 }
 
+TEST_F(AdminBreak, gives_the_default_notice_or_exactly_the_one_that_is_given) {
+    const auto expect_notice = [this](std::optional<TimeSpan> given, Duration expected) {
+        BreakOptions options = cancelled_after_first_round(given);
+        Duration announced{0};
+        options.on_progress = [&announced, stop = options.on_progress](const BreakProgress& progress) {
+            announced = progress.time_left;
+            stop(progress);
+        };
+        const TimePoint begun = SteadyClock::now();
+        EXPECT_TRUE(admin_.break_lock("k", options).has_given_notice);
+        const Duration left = std::chrono::milliseconds{ttl_of("k")};
+        EXPECT_LE(left, expected);
+        EXPECT_LE(announced, expected + 200ms);
+        EXPECT_GE(std::min(left, announced) + (SteadyClock::now() - begun), expected - 2ms);
+        server_.command({"DEL", "lock:k"});
+    };
+    for (const bool shared : {false, true}) {
+        static_cast<void>(locks_.acquire("k", {.shared = shared}));
+        expect_notice(std::nullopt, 12s);
+        static_cast<void>(locks_.acquire("k", {.shared = shared}));
+        expect_notice(1500ms, 1500ms);
+    }
+    for (const Duration given : {Duration{1500ms}, BreakOptions::default_notice.value()}) {
+        server_.command({"SET", "lock:k", "of another library", "EX", "600"});
+        expect_notice(given, given);
+    }
+}
+
+TEST_F(AdminBreak, gives_no_default_notice_to_the_record_of_a_periodic_job) {
+    static_cast<void>(locks_.acquire("digest@kunci-next-run", {.ttl = 1h}));
+    EXPECT_TRUE(is_broken_at_once(admin_.break_lock("digest@kunci-next-run")));
+}
+
+TEST_F(AdminBreak, neither_shortens_nor_prolongs_the_default_notice_of_an_earlier_break) {
+    static_cast<void>(locks_.acquire("k"));
+    const TimePoint begun = SteadyClock::now();
+    ASSERT_TRUE(admin_.break_lock("k", cancelled_after_first_round(std::nullopt)));
+    EXPECT_FALSE(admin_.break_lock("k", {.notice = 1500ms})) << repeat_if_stalled(3s);
+    server_.command({"PEXPIRE", "lock:k", "10000"});  // as if 2 s had passed
+    EXPECT_TRUE(admin_.break_lock("k", cancelled_after_first_round(std::nullopt))) << repeat_if_stalled(3s);
+    const std::chrono::milliseconds left{ttl_of("k")};
+    EXPECT_LE(left, 10s + 1ms);
+    EXPECT_GE(left + (SteadyClock::now() - begun), 10s - 2ms);
+}
+
+// The stand-in plays SET IFEQ, which Redis has only from 8.4 on.
+TEST(AdminBreakWithoutScripts, gives_no_longer_notice_than_the_key_would_have_lived) {
+    const StandIn server{
+        StandIn::Answers{{"EVAL", Reply::error("ERR unknown command 'EVAL'")}, {"SET", Reply::status("OK")}}};
+    server.real_server().command({"SET", "lock:k", some_token, "EX", "600"});
+    BreakOptions options = cancelled_after_first_round(1h);
+    options.on_progress = [stop = options.on_progress](const BreakProgress& progress) {
+        EXPECT_LT(progress.time_left, 601s);
+        stop(progress);
+    };
+    EXPECT_TRUE(LockAdmin(server.url(), unhurried).break_lock("k", options).has_given_notice);
+}
+
 /// Begins a break that lasts until the lease has ended, and does not wait for that.
 void begin_safe_break(const LockAdmin& admin, const LockSelection& selection) {
     const auto reports = admin.break_locks(admin.select(selection).locks,
@@ -282,7 +341,7 @@ TEST_F(AdminBreak, leaves_the_free_permits_of_a_semaphore_in_use) {
 
 TEST_F(AdminBreak, tells_a_guard_that_loses_its_permit) {
     const LockGuard guard = locks_.lock("k", {.limit = 2});
-    EXPECT_EQ(count_broken(admin_.break_locks(admin_.status_of_all({"k"}))), 1);
+    EXPECT_EQ(count_broken(admin_.break_locks(admin_.status_of_all({"k"}), {.notice = 1500ms})), 1);
     EXPECT_FALSE(guard.held()) << repeat_if_stalled(300ms);
 }
 
@@ -349,6 +408,15 @@ TEST_F(AdminBreak, lets_no_holder_begin_before_the_lease_has_ended) {
 TEST(AdminBreakOfRedlock, lets_no_holder_begin_before_the_lease_has_ended) {
     const std::array<RedisServer, 3> servers;
     expect_no_overlap(servers[0].url() + ' ' + servers[1].url() + ' ' + servers[2].url());
+}
+
+// The slowest case: the guard was just granted, and the older guards get all heartbeats until its refresh is due.
+TEST_F(AdminBreak, lets_no_holder_begin_beside_a_guard_with_default_options) {
+    std::vector<LockGuard> guards;
+    for (int i = 0; i < 20; ++i) guards.push_back(locks_.lock(std::to_string(i)));
+    EXPECT_TRUE(admin_.break_lock("19").has_given_notice);
+    EXPECT_FALSE(guards.back().held()) << repeat_if_stalled(1s);
+    EXPECT_TRUE(client(server_).try_lock("19").was_free());
 }
 
 TEST(AdminBreakOfRedlock, keeps_each_server_taken_for_the_longest_lease) {

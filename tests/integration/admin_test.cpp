@@ -31,6 +31,8 @@ namespace kunci::test::admin {
 
 using namespace std::chrono_literals;
 
+const BreakOptions briefly{.notice = 10ms};
+
 /// Lists and breaks an exclusive lock and a shared one, on whatever `urls` lead to.
 void expect_list_and_break(const std::string& urls, const std::string& name = "doc") {
     const auto locks = make_lock_client(urls, unhurried);
@@ -53,8 +55,8 @@ void expect_list_and_break(const std::string& urls, const std::string& name = "d
                  mentions(shared.tenure, reader.token().substr(0, 8)));
 
     auto of_shared =
-        std::async(std::launch::async, [&] { return admin.break_lock("readers", shared.tenure); });
-    EXPECT_TRUE(admin.break_lock(name).has_given_notice);
+        std::async(std::launch::async, [&] { return admin.break_lock("readers", shared.tenure, briefly); });
+    EXPECT_TRUE(admin.break_lock(name, briefly).has_given_notice);
     EXPECT_TRUE(of_shared.get().has_given_notice);
     EXPECT_FALSE(locks->refresh(writer, 1h) || locks->refresh(reader, 1h));
     EXPECT_TRUE(locks->try_lock(name).was_free());
@@ -175,7 +177,7 @@ TEST_F(Admin, breaks_a_shared_lock_only_while_a_holder_that_was_seen_is_left) {
     const std::string seen = admin_.status("k").tenure;
     EXPECT_LE(seen.size(), 1600U);
     for (std::size_t i = 0; i < 150; ++i) ASSERT_TRUE(locks_.refresh(crowd[i], 2h));
-    EXPECT_TRUE(admin_.break_lock("k", seen).has_given_notice);
+    EXPECT_TRUE(admin_.break_lock("k", seen, briefly).has_given_notice);
     EXPECT_FALSE(locks_.refresh(crowd.back(), 1h));
 }
 
@@ -186,7 +188,7 @@ TEST_F(Admin, tells_the_holder_and_gives_the_lock_to_the_first_waiter) {
     });
     ASSERT_TRUE(queue_reaches(server_, 1));
     EXPECT_EQ(admin_.status("k").holders.value().waiters, 1U);
-    EXPECT_TRUE(admin_.break_lock("k").has_given_notice);
+    EXPECT_TRUE(admin_.break_lock("k", briefly).has_given_notice);
     const LockToken next = waiter.get();
     EXPECT_EQ(admin_.status("k").label, "next");
     EXPECT_TRUE(poll_until([&] { return !holder.held(); }, 20s));
@@ -230,7 +232,8 @@ TEST(AdminWithoutScripts, reveals_no_token_by_the_words_of_the_server) {
     EXPECT_EQ(admin.list().locks.at(0).label, "web");
     EXPECT_FALSE(admin.status("k").holders);
     try {
-        EXPECT_TRUE(admin.break_lock("k").has_given_notice) << "only a server with SET IFEQ can do that";
+        EXPECT_TRUE(admin.break_lock("k", briefly).has_given_notice)
+            << "only a server with SET IFEQ can do that";
     } catch (const ServerError& error) {
         EXPECT_FALSE(mentions(error.what(), "with args")) << error.what();
     }

@@ -218,7 +218,7 @@ int break_many(const BreakOptions& options) {
     }
     const std::string locks_at = counted(count, "lock") + " at " + servers.addresses_in_words();
     if (count == 0) explain_empty_selection(servers, options);
-    if (count > 0) warn_of_live_holders(options);
+    if (std::ranges::any_of(found.locks, may_hit_guard)) warn_of_live_holders(options);
     const bool wants_break = count > 0 && !options.dry_run;
     const bool is_declined = wants_break && !is_confirmed("Break " + locks_at + '?', options);
     if (wants_break && !is_declined) break_selected(servers, found.locks, entries, options);

@@ -3,6 +3,7 @@
 // What `kunci break` says to a person, for one lock and for many.
 
 #include <kunci/adapters/admin/impl/own_keys.hpp>
+#include <kunci/adapters/admin/impl/readings.hpp>
 #include <kunci/admin.hpp>
 
 #include "../durations.hpp"
@@ -73,11 +74,20 @@ auto with_progress(const BreakOptions& options, const auto& run) {
 inline constexpr const char* words_of_earlier_break =
     "not broken: the notice of an earlier break is still running; --notice 0 ends it";
 
-/// Call before the question, if a holder would lose its lock.
+/// Whether a guard may lose `lock` by this break.
+[[nodiscard]] inline bool may_hit_guard(const LockStatus& lock) {
+    return detail::admin::may_have_guard(lock) && !is_being_broken(lock);
+}
+
+/// Call before the question, if the break `may_hit_guard`.
 inline void warn_of_live_holders(const BreakOptions& options) {
     if (options.notice == kunci::BreakOptions::until_lease_ends) return;
-    say("a live holder may still work beside the next one, for up to a third of its ttl; --notice lease "
-        "rules that out");
+    if (!options.notice) {
+        say("the break takes up to " + readable(kunci::BreakOptions::default_notice.value()) +
+            ", so that a live holder with the default ttl notices it; a dead one needs only --notice 0");
+    }
+    say(std::string{options.notice ? "a live holder" : "one with a longer ttl"} +
+        " may still work beside the next one, for up to a third of its ttl; --notice lease rules that out");
 }
 
 }  // namespace kunci::command

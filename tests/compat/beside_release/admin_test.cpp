@@ -22,7 +22,7 @@ TEST_P(Sharing, a_tenure_from_one_breaks_only_that_tenure_in_the_other) {
 
 TEST_P(Formats, a_broken_lock_is_released_before_it_is_free) {
     ASSERT_TRUE(other_.locks("k"));
-    EXPECT_EQ(one_.ask("break k tenure=" + one_.ask("tenure k")), "true");
+    EXPECT_EQ(one_.ask("break k short_notice tenure=" + one_.ask("tenure k")), "true");
     EXPECT_EQ(redis({"GET", "lock:k"}), "released");
     EXPECT_EQ(ms_left("lock:k"), 1500);
     EXPECT_EQ(other_.ask("unlock k"), "false");
@@ -34,6 +34,16 @@ TEST_P(Formats, a_long_notice_is_a_token_with_a_label_and_runs_to_its_end) {
     EXPECT_TRUE(matches(redis({"GET", "lock:k"}), "[0-9a-f]{32}/being broken"));
     EXPECT_EQ(other_.ask("break k tenure=" + other_.ask("tenure k")), "false");
     EXPECT_GE(ms_left("lock:k"), hour_ms);
+}
+
+TEST_P(Formats, the_default_notice_of_one_is_not_cut_short_by_a_break_of_the_other) {
+    ASSERT_TRUE(other_.locks("k"));
+    EXPECT_EQ(one_.ask("break k tenure=" + one_.ask("tenure k")), "true");
+    const auto notice = ms_left("lock:k");
+    EXPECT_GE(notice, 1500);
+    EXPECT_EQ(other_.ask("unlock k"), "false");
+    static_cast<void>(other_.ask("break k tenure=" + other_.ask("tenure k")));
+    EXPECT_GE(ms_left("lock:k"), notice);
 }
 
 TEST_P(Sharing, a_list_goes_on_with_the_cursor_of_the_other) {

@@ -139,6 +139,7 @@ class Party {
         std::stop_source stop;
         BreakOptions options{.cancel = stop.get_token(),
                              .on_progress = [&](const BreakProgress&) { stop.request_stop(); }};
+        if (request.has("short_notice")) options.notice = 1500ms;
         if (request.has("long_notice")) options.notice = BreakOptions::until_lease_ends;
         return text_of(static_cast<bool>(admin_.break_lock(request.key, request.text("tenure"), options)));
     }

@@ -24,7 +24,7 @@ struct LockStatus {
         unknown,   ///< Too few servers answer. See `errors`.
         free,      ///< Nothing.
         held,      ///< A holder, or a reservation for a waiter whose turn has come.
-        released,  ///< The rest of `LockOptions::hold_at_least`, or of a break with a short notice.
+        released,  ///< The rest of `LockOptions::hold_at_least`, or of a break with a notice of up to 1.5 s.
         foreign,   ///< Something that kunci has not written, or a shared lock whose holders cannot be read.
     };
 
@@ -131,17 +131,20 @@ struct BreakProgress {
 struct BreakOptions {
     /// The `notice` with which the next holder cannot begin while the old one still counts as holding the lock.
     static constexpr TimeSpan until_lease_ends = TimeSpan::max();
+    /// The time in which a live guard with the default `ttl` notices a break, however many locks its client holds. Its
+    /// next refresh is due within 10 s. A second is added for clock drift, and one for the round trip.
+    static constexpr TimeSpan default_notice = std::chrono::seconds{12};
 
     /// How long a broken lock stays taken, so that its holder can notice the loss before the next one begins. It ends
     /// sooner if the key would have expired. It may be from 0 to 100 years, or `until_lease_ends`.
     ///
-    /// The default is enough for a dead holder, and for a guard with default options that is the only one of its client.
-    /// **Any other guard notices at its next refresh, up to a third of its `ttl` later.** With `until_lease_ends`, the
-    /// lock stays taken for as long as its key had left. That fails for a key without an expiry, and without scripts.
+    /// If it is not set, a lock that a guard may hold gets `default_notice`, and any other key gets none. **A guard with a
+    /// longer `ttl` may need a third of that, and one that is cut off notices nothing.** With `until_lease_ends`, the lock
+    /// stays taken for as long as its key had left. That fails for a key without an expiry, and without scripts.
     ///
-    /// During a period above the default, the lock has the label "being broken". A later break with a shorter period
-    /// leaves it alone, unless that period is 0.
-    TimeSpan notice = std::chrono::milliseconds{1500};
+    /// During a period above 1.5 s, the lock has the label "being broken". A later break with a shorter period leaves it
+    /// alone, unless that period is 0.
+    std::optional<TimeSpan> notice = std::nullopt;
     /// A stop request ends the call early. The locks that are broken by then still become free after their notice, and
     /// the others fail with `Errc::cancelled`.
     std::stop_token cancel = {};

@@ -64,10 +64,12 @@ class Breaker {
 
     /// `options` must outlive this. Throws `std::invalid_argument` if they are invalid.
     Breaker(const Servers& servers, const BreakOptions& options, Scope scope)
-        : servers_{servers.for_one_call()}, options_{options}, scope_{scope} {
-        const bool is_valid =
-            options.notice >= TimeSpan{} && (options.notice <= TimeSpan{std::chrono::years{100}} ||
-                                             options.notice == BreakOptions::until_lease_ends);
+        : servers_{servers.for_one_call()},
+          options_{options},
+          notice_{options.notice.value_or(BreakOptions::default_notice)},
+          scope_{scope} {
+        const bool is_valid = notice_ >= TimeSpan{} && (notice_ <= TimeSpan{std::chrono::years{100}} ||
+                                                        notice_ == BreakOptions::until_lease_ends);
         if (!is_valid) throw std::invalid_argument("kunci: the notice must be from 0 to 100 years");
     }
 
@@ -133,30 +135,20 @@ class Breaker {
 
     /// A long notice period of an earlier break runs to its end, unless the caller wants none at all.
     [[nodiscard]] bool would_shorten_notice(const std::string& secret, const LockStatus& lock) const {
-        return label_of(secret) == long_notice_label && options_.notice > TimeSpan{} &&
-               options_.notice < TimeSpan{lock.time_left};
+        return label_of(secret) == long_notice_label && notice_ > TimeSpan{} &&
+               notice_ < TimeSpan{lock.time_left};
     }
 
     [[nodiscard]] TimeSpan notice_for(const LockStatus& lock) const {
-        const TimeSpan usual = BreakOptions{}.notice;
-        switch (lock.state) {
-            case LockStatus::State::held:
-                // A waiter whose turn has come is not yet at work.
-                return lock.is_reserved() && !lock.has_other_type ? TimeSpan{} : options_.notice;
-            case LockStatus::State::released:
-                // Nobody has the lock, unless its key is about to end: it may then be the notice of another break.
-                return lock.has_other_type || TimeSpan{lock.time_left} <= usual
-                           ? std::min(options_.notice, usual)
-                           : TimeSpan{};
-            case LockStatus::State::foreign:
-                // Another library sends no heartbeat, for which the default is made. But it refreshes, and has a lease.
-                return options_.notice > usual ? options_.notice : TimeSpan{};
-            case LockStatus::State::free:
-                return {};
-            case LockStatus::State::unknown:
-                break;
+        if (lock.state == LockStatus::State::released) {
+            // Nobody has the lock, unless its key is about to end: it may then be the notice of another break.
+            const bool may_be_notice =
+                lock.has_other_type || TimeSpan{lock.time_left} <= longest_short_notice;
+            return may_be_notice ? std::min(notice_, longest_short_notice) : TimeSpan{};
         }
-        return options_.notice;
+        // A caller who gives a notice may know of another holder, such as that of another library.
+        const bool needs_notice = options_.notice ? may_be_in_use(lock) : may_have_guard(lock);
+        return needs_notice ? notice_ : TimeSpan{};
     }
 
     void settle(Break& wanted, const Replacement& replacement) {
@@ -221,6 +213,7 @@ class Breaker {
 
     const Servers servers_;
     const BreakOptions& options_;
+    const TimeSpan notice_;
     const Scope scope_;
     BreakProgress progress_;
     TimePoint last_end_ = SteadyClock::now();

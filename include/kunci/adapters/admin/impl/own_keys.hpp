@@ -3,9 +3,11 @@
 // The keys that kunci keeps beside locks, and its marks. examples/guide/reference/keys.md describes them.
 
 #include <kunci/detail/companion_key.hpp>
+#include <kunci/time.hpp>
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <string_view>
 
 namespace kunci::detail::admin {
@@ -17,7 +19,11 @@ inline constexpr std::string_view last_runs_suffix = "@last-run";
 /// The value of a time slot begins with this. 1.0.0 writes such a key for each run of `kunci run --once-per`.
 inline constexpr std::string_view time_slot_mark = "see-last-run/";
 
-/// What keeps a broken lock taken for a notice period above the default. Unlike `released`, it tells later breaks that a
+/// The longest notice period for which a broken lock has the value `released`. Each version takes a `released` that has
+/// more time left for the rest of `hold_at_least`, and so would end it at once.
+inline constexpr TimeSpan longest_short_notice = std::chrono::milliseconds{1500};
+
+/// What keeps a broken lock taken for a longer notice period. Unlike `released`, it tells later breaks that a
 /// holder may be at work. It is a token with a label, so a status shows it as a holder.
 inline constexpr std::string_view long_notice_label = "being broken";
 inline constexpr std::string_view long_notice_mark = "00000000000000000000000000000001/being broken";

@@ -5,6 +5,7 @@
 #include <kunci/adapters/admin/impl/server_calls.hpp>
 #include <kunci/adapters/admin/impl/servers.hpp>
 #include <kunci/adapters/admin/types.hpp>
+#include <kunci/detail/companion_key.hpp>
 #include <kunci/engine/protocol/queries/holders_query.hpp>
 #include <kunci/engine/scripts/sha1.hpp>
 #include <kunci/lock_holders.hpp>
@@ -34,6 +35,19 @@ namespace kunci::detail::admin {
 /// proves less: in an application's sorted set, a member such as "2*4" is enough for that.
 [[nodiscard]] inline bool has_shown_members(const LockStatus& lock) {
     return lock.is_shared() && lock.holders->list.size() + lock.holders->reserved + lock.holders->kept > 0;
+}
+
+/// Whether anybody may be at work under `lock`. A waiter whose turn has come is not, but others may have joined its group.
+[[nodiscard]] inline bool may_be_in_use(const LockStatus& lock) {
+    using State = LockStatus::State;
+    if (lock.state == State::free || lock.state == State::released) return false;
+    return !lock.is_reserved() || lock.has_other_type;
+}
+
+/// Whether that may be a guard of kunci. The record of `run_every` looks like a lock, but nobody refreshes it.
+[[nodiscard]] inline bool may_have_guard(const LockStatus& lock) {
+    return may_be_in_use(lock) && lock.state != LockStatus::State::foreign &&
+           !lock.key.ends_with(next_run_suffix);
 }
 
 [[nodiscard]] inline bool is_token(const std::string& value) {

@@ -39,7 +39,7 @@ class Replacement {
     Replacement(const Reading& seen, const std::vector<std::string>& secrets, std::string_view tenure,
                 TimeSpan notice, bool spares_others)
         : lock{&seen},
-          mark{notice > BreakOptions{}.notice ? long_notice_mark : "released"},
+          mark{notice > longest_short_notice ? long_notice_mark : "released"},
           outlasts_lease_{notice == BreakOptions::until_lease_ends},
           notice_{std::chrono::ceil<Milliseconds>(outlasts_lease_ ? Duration::zero() : notice.value())} {
         KUNCI_ASSERT(seen.status.has_other_type ? !secrets.empty() : secrets.size() == 1);
@@ -58,8 +58,8 @@ class Replacement {
     [[nodiscard]] Command by_script(scripts::Form form) const {
         // The holder of a Redlock could claim a server whose key has ended before the others.
         const bool expires = lock->longest_time_left != Milliseconds::max();
-        const Milliseconds least = outlasts_lease_ ? (expires ? lock->longest_time_left : Milliseconds{0})
-                                                   : std::min(notice_, lock->longest_time_left);
+        const Milliseconds least =
+            outlasts_lease_ ? (expires ? lock->longest_time_left : Milliseconds{0}) : limited_notice();
         Command command =
             scripts::call(lock->status.has_other_type ? scripts::break_group : scripts::break_string, form);
         command.add_key(lock->lock_key)
@@ -75,9 +75,10 @@ class Replacement {
     /// For Valkey 8.1, Redis 8.4 and later, where a user can lock without scripts.
     [[nodiscard]] Command by_set() const {
         Command command = Command{"SET"}.add_key(lock->lock_key).add(mark).add("IFEQ").add(seen_);
-        return command.add("PX").add(std::max(notice_, Milliseconds{1}).count());
+        return command.add("PX").add(std::max(limited_notice(), Milliseconds{1}).count());
     }
-    [[nodiscard]] Milliseconds notice_by_set() const { return notice_; }
+    /// The notice, or what the key had left when it was read, if that is less.
+    [[nodiscard]] Milliseconds limited_notice() const { return std::min(notice_, lock->longest_time_left); }
 
     /// For Tair. It can give no notice.
     [[nodiscard]] Command by_compare_and_delete() const {
@@ -144,7 +145,7 @@ inline void send_replacements(const Servers& servers, std::span<Replacement> all
     std::vector<Outcomes> outcomes =
         servers.run_script(all.size(), haste_of_break(),
                            [all](std::size_t i, scripts::Form form) { return all[i].by_script(form); });
-    stand_in_for_script(servers, all, outcomes, &Replacement::by_set, &Replacement::notice_by_set);
+    stand_in_for_script(servers, all, outcomes, &Replacement::by_set, &Replacement::limited_notice);
     stand_in_for_script(servers, all, outcomes, &Replacement::by_compare_and_delete,
                         [](const Replacement&) { return milliseconds{0}; });
     for (std::size_t i = 0; i < all.size(); ++i) {
