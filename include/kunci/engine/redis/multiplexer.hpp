@@ -253,8 +253,9 @@ class Multiplexer {
         while (!dispatcher().queue.is_empty()) {
             Pipeline* pipeline = sessions.current();
             if (pipeline == nullptr || !pipeline->can_send()) break;
-            if (!dispatcher().poll_or_retire(*pipeline, now, no_time, lock))
-                dispatcher().send(*pipeline, now, lock);
+            if (dispatcher().poll_or_retire(*pipeline, now, no_time, lock)) continue;
+            dispatcher().send(*pipeline, now, lock);
+            client_.name_watch().note_use(now);
         }
         while (Pipeline* pipeline = sessions.find(&Pipeline::should_send))
             dispatcher().send(*pipeline, now, lock);

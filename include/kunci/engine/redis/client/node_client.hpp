@@ -10,6 +10,7 @@
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/redis/client/caller.hpp>
 #include <kunci/engine/redis/client/dispatcher.hpp>
+#include <kunci/engine/redis/client/name_watch.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
 #include <kunci/engine/redis/client/pipeline.hpp>
 #include <kunci/engine/redis/client/renewal.hpp>
@@ -44,13 +45,15 @@ namespace kunci::detail::redis {
 /// one to take over its role. So a single caller works as if it owned the socket, and many callers share the
 /// cost of each write and read.
 ///
-/// The client starts threads only to connect: for calls that cannot wait for the attempt, and to replace a
-/// session that is getting too old. "The mutex" is `Dispatcher::mutex`.
+/// The client starts threads only to connect: for calls that cannot wait for the attempt, to replace a
+/// session that is getting too old, and to follow the server's name. "The mutex" is `Dispatcher::mutex`.
 class NodeClient final : public FailoverListener {
   public:
     /// See `Route`.
     NodeClient(const Target& target, MasterFinder* finder)
-        : dispatcher_{target, finder}, renewal_{dispatcher_, checked_max_connection_age(target.options)} {}
+        : dispatcher_{target, finder},
+          renewal_{dispatcher_, checked_max_connection_age(target.options)},
+          name_watch_{dispatcher_, target, finder} {}
     NodeClient(const NodeClient&) = delete;
     NodeClient& operator=(const NodeClient&) = delete;
     ~NodeClient() {
@@ -93,6 +96,7 @@ class NodeClient final : public FailoverListener {
 
     /// For `Multiplexer`, which keeps many calls in flight.
     [[nodiscard]] Dispatcher& dispatcher() noexcept { return dispatcher_; }
+    [[nodiscard]] NameWatch& name_watch() noexcept { return name_watch_; }
 
     /// Starts the helper thread unless it is running. The helper connects until `deadline`, or longer if
     /// `ConnectTime` allows. It also waits for the first reply, because only that shows whether the server is
@@ -242,6 +246,7 @@ class NodeClient final : public FailoverListener {
         } while (!pipeline.is_blocked() &&
                  (pipeline.has_unsent() ||
                   (!caller.is_settled() && !pipeline.retired && !dispatcher_.queue.is_empty())));
+        name_watch_.note_use(caller.now());
     }
 
     static void await_room(Pipeline& pipeline, Caller& caller, ClientLock& lock) {
@@ -302,6 +307,7 @@ class NodeClient final : public FailoverListener {
     bool helping_ = false;  // guarded by the mutex, as is the thread until the destructor
     std::thread helper_;
     Renewal renewal_;
+    NameWatch name_watch_;
 };
 
 }  // namespace kunci::detail::redis

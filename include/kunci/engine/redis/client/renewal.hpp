@@ -88,13 +88,8 @@ class Renewal {
 
     /// Makes one attempt. Returns true if a new session now takes the commands.
     [[nodiscard]] bool replace(const Limit& limit, ClientLock& lock) {
-        Sessions& sessions = dispatcher_.sessions;
-        if (sessions.connecting() || !sessions.may_replace_one()) return false;
-        // Kept short without TLS, because callers wait for this attempt if the old session breaks meanwhile.
-        constexpr Duration usual = std::chrono::seconds{1};
-        const TimePoint now = SteadyClock::now();
         try {
-            return sessions.replace_current(limit.or_at(sessions.connect_time().end(now, now + usual)), lock);
+            return dispatcher_.sessions.replace_current(limit, lock);
         } catch (const std::bad_alloc&) {
             return false;
         }

@@ -13,6 +13,7 @@
 #include <kunci/engine/redis/connect/server_age.hpp>
 #include <kunci/engine/redis/connect/session.hpp>
 #include <kunci/engine/redis/net/backoff.hpp>
+#include <kunci/engine/redis/net/endpoint.hpp>
 #include <kunci/engine/redis/net/idle_link.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/target.hpp>
@@ -23,6 +24,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string_view>
@@ -135,6 +137,11 @@ class Sessions {
 
     /// The pipeline that takes new commands, or null.
     [[nodiscard]] Pipeline* current() const noexcept { return current_; }
+    /// The address of the current session.
+    [[nodiscard]] const Endpoint& address() const noexcept {
+        KUNCI_ASSERT(current_ != nullptr);
+        return address_;
+    }
 
     /// Calls `use` with each pipeline.
     template <typename Use>
@@ -188,15 +195,24 @@ class Sessions {
         return fault;
     }
 
-    /// Establishes a new session and retires the current one. Unlocks the mutex meanwhile. Returns false on
-    /// failure. A failure is not an outage, because the current session still works.
-    /// REQUIRES: the login is not empty.
-    [[nodiscard]] bool replace_current(const Limit& limit, ClientLock& lock) {
-        KUNCI_ASSERT(!connecting_);
+    /// Makes one attempt to establish a new session and to retire the current one. Unlocks the mutex meanwhile, also
+    /// for `accepts`. Returns false on failure. A failure is not an outage, because the current session still works.
+    /// REQUIRES: the login is not empty, or `accepts` awaits a reply.
+    [[nodiscard]] bool replace_current(const Limit& latest, ClientLock& lock,
+                                       const std::function<bool(Session&, const Limit&)>& accepts = {}) {
+        if (connecting_ || !may_replace_one()) return false;
+        // Kept short without TLS, because callers wait for this attempt if the old session breaks meanwhile.
+        constexpr Duration usual = std::chrono::seconds{1};
+        const TimePoint now = SteadyClock::now();
+        const Limit limit = latest.or_at(connect_time_.end(now, now + usual));
         std::unique_ptr<Session> session;
         {
             const ScopedRole role{connecting_, lock};
             if (route_.connect(session, limit, limit.deadline())) return false;
+            if (accepts && !accepts(*session, limit)) {
+                session.reset();  // without the mutex
+                return false;
+            }
         }
         if (route_.replaced().stop_requested()) return false;
         if (current_ != nullptr) retire(*current_);
@@ -323,6 +339,7 @@ class Sessions {
         pipelines_.push_back(std::make_unique<Pipeline>(std::move(session), now, connecting, age));
         current_ = pipelines_.back().get();
         current_->number = ++opened_;
+        address_ = route_.connector().reached();
         current_->replaced = route_.replaced();
         if (network_forgets_) current_->sound_for = forgettable_link_is_sound_for;
     }
@@ -336,6 +353,7 @@ class Sessions {
     TimePoint keep_despite_missing_replicas_until_ = TimePoint::min();
     std::uint64_t opened_ = 0;
     Pipeline* current_ = nullptr;
+    Endpoint address_;
     std::vector<std::unique_ptr<Pipeline>> pipelines_;
 };
 

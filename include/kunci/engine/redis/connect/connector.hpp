@@ -116,6 +116,8 @@ class Connector {
 
     /// When the latest session would have begun to connect, if no SYN had been lost.
     [[nodiscard]] TimePoint began_at() const noexcept { return began_at_; }
+    /// The address of the latest session. Only for the thread that has connected.
+    [[nodiscard]] const Endpoint& reached() const noexcept { return reached_; }
 
     /// The fault for a call that ends during an attempt. It names the step that the attempt is waiting for.
     [[nodiscard]] Fault not_yet() const {
