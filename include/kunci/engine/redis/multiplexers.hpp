@@ -5,6 +5,7 @@
 #include <kunci/engine/redis/client/node_client.hpp>
 #include <kunci/engine/redis/cluster/cluster.hpp>
 #include <kunci/engine/redis/multiplexer.hpp>
+#include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/waker.hpp>
 #include <kunci/engine/redis/server.hpp>
 #include <kunci/time.hpp>
@@ -130,9 +131,10 @@ class Multiplexers {
         Cluster* cluster = call.redirection.through;
         if (cluster == nullptr || !call.outcome()) return false;
         try {
-            if (!cluster->goes_on(call.redirection, *call.outcome(), call.limit())) return false;
+            const Limit limit = call.is_extended ? Limit{Deadline::min()} : call.limit();
+            if (!cluster->goes_on(call.redirection, *call.outcome(), limit)) return false;
             multiplexer_for(cluster->client_for(call.redirection))
-                .add(call.command(), call.limit().deadline(), call.tag(), call.redirection);
+                .add(call.command(), limit.deadline(), call.tag(), call.redirection);
             return true;
         } catch (const std::exception&) {  // out of memory
             call.outcome().reset();

@@ -20,6 +20,7 @@
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
+#include <chrono>
 #include <memory>
 #include <new>
 #include <optional>
@@ -56,8 +57,12 @@ class Dispatcher {
     /// Settles a late call with a fault. Either its limit has passed, or its reply deadline has, which means
     /// that a link that had been idle seems dead. If a new link would come too late, the call waits on instead.
     /// Only the thread that waits for the call may use this.
+    ///
+    /// After a pause of the process, the reply may lie in the socket. The call then waits on until that is read.
     void give_up(PendingCall& call, TimePoint now, ClientLock& lock) {
         Pipeline* pipeline = call.pipeline();
+        if (pipeline != nullptr && call.has_overslept(now) && pipeline->may_have_input())
+            return call.extend(SteadyClock::now() + time_to_read);
         const bool late = call.limit().has_passed(now);
         if (pipeline != nullptr && !late && !pipeline->can_be_left(now, call.limit().deadline()))
             return call.clear_reply_deadline();
@@ -177,6 +182,9 @@ class Dispatcher {
     }
 
   private:
+    /// After a pause all threads run at once, so the reader may have to wait for a processor.
+    static constexpr Duration time_to_read = std::chrono::milliseconds{100};
+
     /// Delivers a reply, but holds back a grant until the reply to WAIT. A refusal needs no replicas: a holder
     /// must learn of a loss even if the new master has none yet.
     void deliver_if_acknowledged(Pipeline& pipeline, Reply&& reply, Duration grace, ClientLock& lock) {
@@ -329,7 +337,7 @@ class Dispatcher {
             if (call == nullptr) continue;
             if (maybe_sent || turned_away) {
                 call->settle(fault, lock);
-            } else if (pipeline.proven) {
+            } else if (pipeline.proven && !call->is_extended) {
                 call->leave_pipeline();  // no byte of it was sent, so this does not repeat the command
                 queue.add_or_settle(*call, lock);
             } else {

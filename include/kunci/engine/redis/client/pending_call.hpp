@@ -8,7 +8,9 @@
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <array>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <new>
@@ -123,12 +125,28 @@ class PendingCall {
     bool awaits_attempt = false;
     /// Whether ASKING must go directly before the command. It counts for the next command of a session only.
     bool is_asking = false;
+    /// Whether `extend()` has moved the limit. The command must then not be sent anew.
+    bool is_extended = false;
 
     /// The deadline for the reply on a link that may be dead. It comes before the limit if that leaves time
     /// to retry on a new link. `Deadline::max()` on any other link.
     [[nodiscard]] Deadline reply_deadline() const noexcept { return reply_deadline_; }
     [[nodiscard]] bool is_late(TimePoint now) const noexcept {
         return now >= reply_deadline_ || limit_.has_passed(now);
+    }
+
+    /// Whether the call is found late so long after its time that its thread cannot have been running.
+    [[nodiscard]] bool has_overslept(TimePoint now) const noexcept {
+        constexpr Duration long_after = std::chrono::milliseconds{20};
+        return !is_extended && !limit_.is_stopped() &&
+               saturating_until(std::min(reply_deadline_, limit_.deadline()), now) >= long_after;
+    }
+    /// Keeps the call from being late before `end`. Only the thread that waits for the call may use this.
+    void extend(Deadline end) noexcept {
+        reply_deadline_ = std::max(reply_deadline_, end);
+        if (limit_.deadline() >= end) return;
+        limit_ = {end, limit_.stop()};
+        is_extended = true;
     }
 
     /// Wakes the waiting thread so that it checks for work. Returns false if the thread is not sleeping: it

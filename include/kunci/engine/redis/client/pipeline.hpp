@@ -14,9 +14,12 @@
 #include <kunci/engine/redis/connect/server_age.hpp>
 #include <kunci/engine/redis/connect/session.hpp>
 #include <kunci/engine/redis/net/idle_link.hpp>
+#include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/socket.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
+
+#include <poll.h>
 
 #include <algorithm>
 #include <chrono>
@@ -376,6 +379,11 @@ class Pipeline {
 
     /// Whether replies or the end of the session have been read, and no thread is delivering them.
     [[nodiscard]] bool has_undelivered() const noexcept { return !reading && (error_ || !replies_.empty()); }
+
+    /// Whether input may have arrived that is not delivered yet. What another thread has read cannot be seen.
+    [[nodiscard]] bool may_have_input() const {
+        return reading || has_undelivered() || wait_ready(session_->fd(), POLLIN, Deadline::min()) != 0;
+    }
 
     /// The replies that `receive()` has read, in order. The first belongs to the oldest command in flight.
     [[nodiscard]] std::vector<Reply>& replies() noexcept { return replies_; }
