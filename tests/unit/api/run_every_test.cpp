@@ -254,6 +254,15 @@ TEST_F(RunEvery, misses_no_run_if_the_write_of_its_record_fails) {
     EXPECT_EQ(runs(), Minutes{0});
 }
 
+TEST_F(RunEvery, outlasts_a_refused_login_that_only_the_write_of_its_record_meets) {
+    bench_.faults.delay(0s, {.command = "SET"});  // that of the job's lock
+    bench_.faults.reply(Reply::error("WRONGPASS invalid username-password pair"), {.command = "SET"});
+    start(bench_.locks);
+    EXPECT_TRUE(bench_.faults.used_up());
+    pass(2s);
+    EXPECT_EQ(runs(), Minutes{0});
+}
+
 TEST_F(RunEvery, throws_what_the_work_throws_and_counts_that_run) {
     EXPECT_THROW(run_every(bench_.locks, "job", 1h, {}, [] { throw std::range_error{"work"}; }),
                  std::range_error);
