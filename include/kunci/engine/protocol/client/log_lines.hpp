@@ -132,7 +132,8 @@ enum class PlainCause : std::uint8_t { missing_key, ttl, max_hold, no_refresh };
 }
 
 [[nodiscard]] inline std::string words_of_omitted_losses(std::size_t losses) {
-    return "kunci: further locks that were lost, and have had no line: " + std::to_string(losses);
+    return "kunci: further locks that were lost or may have been, and have had no line: " +
+           std::to_string(losses);
 }
 
 /// Makes one line of `words`, whatever a server has put into them.
