@@ -40,7 +40,7 @@ TEST_P(DefaultLog, has_a_loss_that_only_the_destructor_notices) {
         const Guard several = locks.lock_all({"a", "b"}, {.ttl = 5min});
         servers_.command({"DEL", "lock:k", "lock:b"});
     }
-    EXPECT_TRUE(gets("\"lock:k\" before the work was done: the server no longer has its key"));
+    EXPECT_TRUE(gets("\"lock:k\" before the work was done: the server no longer holds it for us"));
     EXPECT_TRUE(gets("\"lock:b\""));
     EXPECT_EQ(errors_.lines(), 2) << errors_.text();
 }

@@ -170,7 +170,7 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
     [[nodiscard]] bool is_to_be_stopped() { return was_lost() || client_.is_shut_down(); }
 
     void queue_loss() noexcept override {
-        if (!take_loss(tenure())) return;
+        if (!tenure()->take_loss()) return;
         leave_to_holder(false);
         queue_stop();
         try {

@@ -107,12 +107,14 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     void log_loss() noexcept try {
         Client& client = this->client();
         if (!client.log.is_on() || loss_line_.load(std::memory_order_acquire) != LossLine::at_once) return;
-        const bool is_certain = was_gone() || tenure()->was_lost();
+        const bool was_lost = tenure()->was_lost();
+        const bool is_certain = was_lost || was_gone();
         if ((!is_certain && bad_release_ == BadRelease::none) || has_loss_line_.exchange(true)) return;
         if (!is_certain)
             return client.log.write_loss(protocol::words_of_failed_release(key()), client.clock.now());
         std::string cause = known_cause_of_loss();
-        if (cause.empty()) cause = protocol::words_of(plain_cause_.load());
+        if (cause.empty())
+            cause = was_lost ? protocol::plain_cause_of_loss(*tenure()) : protocol::words_of_missing_key;
         client.log.write_loss(protocol::words_of_loss(key(), cause), client.clock.now());
     } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the line is missed
     }
@@ -171,13 +173,6 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
         if (Heartbeat* heartbeat = client.loss_timer().heartbeat())
             heartbeat->note_missing(node, key(), grant().confirmed_at(certain_before),
                                     client.nodes->new_server_at(), now);
-    }
-
-    /// Like `Tenure::take_loss`. It keeps the cause, because a release replaces the verdict that shows it.
-    [[nodiscard]] bool take_loss(const Locked& locked) noexcept {
-        if (!locked->take_loss()) return false;
-        plain_cause_ = protocol::plain_cause_of_loss(*locked);
-        return true;
     }
 
     /// Whether a release has not found the key.
@@ -294,7 +289,6 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     std::atomic<BadRelease> bad_release_{BadRelease::none};
     std::atomic<LossLine> loss_line_{LossLine::at_once};
     std::atomic<bool> has_loss_line_{false};
-    std::atomic<protocol::PlainCause> plain_cause_{protocol::PlainCause::missing_key};
 };
 
 }  // namespace kunci::detail::tasks

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/engine/protocol/acquire/wait/wait_report.hpp>
 #include <kunci/engine/protocol/client/failure.hpp>
@@ -9,7 +10,6 @@
 
 #include <chrono>
 #include <cstddef>
-#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -92,29 +92,11 @@ class OutageOfWait {
     std::size_t attempts_ = 0;
 };
 
-/// The cause of a loss that no error explains.
-enum class PlainCause : std::uint8_t { missing_key, ttl, max_hold, no_refresh };
-
-/// REQUIRES: no release has begun.
-[[nodiscard]] inline PlainCause plain_cause_of_loss(const Tenure& tenure) noexcept {
-    const Verdict* last = tenure.verdict();
-    if (last != nullptr && last->answer == Verdict::Answer::no) return PlainCause::missing_key;
-    if (!tenure.grant().auto_refresh()) return PlainCause::ttl;
-    return tenure.valid_until() >= tenure.grant().refresh_until ? PlainCause::max_hold
-                                                                : PlainCause::no_refresh;
-}
-
-[[nodiscard]] inline std::string_view words_of(PlainCause cause) {
-    switch (cause) {
-        case PlainCause::missing_key:
-            return "the server no longer has its key, as after a restart, an eviction or a break";
-        case PlainCause::ttl:
-            return "its ttl has run out, and auto_refresh is off";
-        case PlainCause::max_hold:
-            return "its max_hold has run out";
-        case PlainCause::no_refresh:
-            break;
-    }
+/// The cause of a loss that no failed or refused refresh explains. REQUIRES: the tenure was lost.
+[[nodiscard]] inline std::string_view plain_cause_of_loss(const Tenure& tenure) noexcept {
+    KUNCI_ASSERT(tenure.was_lost());
+    if (!tenure.grant().auto_refresh()) return "its ttl has run out, and auto_refresh is off";
+    if (tenure.valid_until() >= tenure.grant().refresh_until) return "its max_hold has run out";
     return "no refresh was answered in time, as when the process is paused";
 }
 

@@ -100,6 +100,11 @@ struct Verdict {
 /// The `Verdict::holder` of a key that is no string, such as that of a shared lock.
 inline constexpr std::int64_t holder_of_other_type = 1;
 
+/// Explains a refresh that is refused, and a release that finds no key.
+inline constexpr const char* words_of_missing_key =
+    "the server no longer holds it for us: the key was deleted, evicted, taken, or lost in a restart or "
+    "failover";
+
 /// Replaces a yes whose validity has run out. The key is still ours on the server, so it must be claimed again
 /// or released.
 [[nodiscard]] inline Verdict granted_too_late() {
@@ -229,11 +234,7 @@ inline constexpr std::int64_t no_key = -2;
         case Verb::refresh:
             if (!reply.is(Reply::Kind::integer)) break;
             if (grants_refresh(reply)) return yes_if(true);
-            return {.answer = Verdict::Answer::no,
-                    .code = Errc::lease_lost,
-                    .detail =
-                        "the server no longer holds it for us: the key was deleted, evicted, taken, or "
-                        "lost in a restart or failover"};
+            return {.answer = Verdict::Answer::no, .code = Errc::lease_lost, .detail = words_of_missing_key};
         case Verb::release:
         case Verb::probe:
             if (!reply.is(Reply::Kind::integer)) break;
