@@ -152,9 +152,12 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
     void begin_work() {
         tenure_ = GuardAccess::tenure_of(guard_);
         if (!tenure_) return end();
-        if (reports_loss) set_loss_line(LossLine::never);
+        std::stop_token lost = client_->read([this](auto&) {
+            if (reports_loss) tenure_->set_loss_line(LossLine::never);
+            return tenure_->stop_token_of_work();
+        });
         if (is_cancelled_) return end_work(nullptr);
-        on_loss_.emplace(client_->read([this](auto&) { return tenure_->stop_token_of_work(); }),
+        on_loss_.emplace(std::move(lost),
                          [cancel = canceller(false)] { cancel(CancellationType::terminal); });
         Net::co_spawn(strand_, run_work(*this),
                       on_strand([self = this->shared_from_this()](const std::exception_ptr& thrown) {

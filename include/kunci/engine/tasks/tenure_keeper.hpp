@@ -97,16 +97,10 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
         if (when == LossLine::at_once) log_loss();
     }
 
-    /// Call when the guard goes.
-    void end_deferral() noexcept {
-        if (loss_line_.load(std::memory_order_acquire) == LossLine::deferred)
-            choose_loss_line(LossLine::at_once);
-    }
-
     /// Writes the line of a loss or of a failed release, if one is due. REQUIRES: the mutex is not held.
     void log_loss() noexcept try {
         Client& client = this->client();
-        if (!client.log.is_on() || loss_line_.load(std::memory_order_acquire) != LossLine::at_once) return;
+        if (!client.log.is_on() || loss_line() != LossLine::at_once) return;
         const bool was_lost = tenure()->was_lost();
         const bool is_certain = was_lost || was_gone();
         if ((!is_certain && bad_release_ == BadRelease::none) || has_loss_line_.exchange(true)) return;
@@ -174,6 +168,8 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
             heartbeat->note_missing(node, key(), grant().confirmed_at(certain_before),
                                     client.nodes->new_server_at(), now);
     }
+
+    [[nodiscard]] LossLine loss_line() const noexcept { return loss_line_.load(std::memory_order_acquire); }
 
     /// Whether a release has not found the key.
     [[nodiscard]] bool was_gone() const noexcept { return bad_release_ == BadRelease::found_no_key; }
