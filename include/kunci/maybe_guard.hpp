@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/optional_of_result.hpp>
 #include <kunci/detail/refused.hpp>
 
@@ -37,9 +38,15 @@ class KUNCI_KEEP_IF_AWAITED MaybeGuard : public std::optional<Guard> {
     /// Returns whether there is no guard.
     bool operator==(std::nullopt_t /*none*/) const& noexcept { return !has_value(); }
     /// REQUIRES: there is a guard.
-    Guard* operator->() & noexcept { return Optional::operator->(); }
+    Guard* operator->() & noexcept {
+        KUNCI_ASSERT(has_value());
+        return Optional::operator->();
+    }
     /// REQUIRES: there is a guard.
-    const Guard* operator->() const& noexcept { return Optional::operator->(); }
+    const Guard* operator->() const& noexcept {
+        KUNCI_ASSERT(has_value());
+        return Optional::operator->();
+    }
 
     /// Returns this guard, or else what `next()` returns, such as the result of a try of another key.
     template <typename Next>

@@ -154,7 +154,7 @@ class InMemoryServer {
     /// As above. Its fencing tokens are larger than those that other servers of `clock` have given so far, even if the
     /// clock has not moved. So it can stand for one of them after a restart.
     explicit InMemoryServer(ManualClock& clock)
-        : model_{std::make_shared<detail::SharedModel>(clock, &clock.newest_token_)} {}
+        : model_{std::make_shared<detail::SharedModel>(clock, &clock.newest_fencing_token())} {}
 
     /// Returns a new connection to this server.
     [[nodiscard]] InMemoryConnection connect() const { return InMemoryConnection{model_}; }

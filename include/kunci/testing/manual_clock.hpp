@@ -23,8 +23,6 @@
 
 namespace kunci::testing {
 
-class InMemoryServer;
-
 /// A clock that moves only when a test advances it. Advancing it wakes every thread whose sleep has ended by
 /// the new time, so a test can skip hours without waiting. All members are thread-safe.
 class ManualClock final : public Clock {
@@ -134,9 +132,11 @@ class ManualClock final : public Clock {
         return await(lock, patience, [&] { return asleep() >= count; });
     }
 
-  private:
-    friend class InMemoryServer;
+    /// \private
+    /// The largest fencing token of this clock's servers. A new one may stand for a restart, and begins above it.
+    [[nodiscard]] std::atomic<std::int64_t>& newest_fencing_token() noexcept { return newest_token_; }
 
+  private:
     struct Sleeper {
         Wakeup* wakeup;
         TimePoint until;
@@ -233,7 +233,6 @@ class ManualClock final : public Clock {
     const std::shared_ptr<Shared> shared_ = std::make_shared<Shared>();
     std::atomic<Duration::rep> now_{start.count()};  // written under the mutex
     std::vector<Sleeper> sleepers_;                  // guarded by the mutex
-    // The largest fencing token of this clock's servers. A new one may stand for a restart, and begins above it.
     std::atomic<std::int64_t> newest_token_{0};
 };
 

@@ -116,12 +116,12 @@ class StandardError {
         if (S_ISSOCK(file_->type)) return send_bytes(fd, line.data(), line.size()) > 0;
         const SignalsBlocked blocked;
         if (::write(fd, line.data(), line.size()) > 0) return true;
-        if (errno == EPIPE || errno == EFBIG) discard_signal(errno == EPIPE ? SIGPIPE : SIGXFSZ);
+        if (errno == EPIPE || errno == EFBIG) discard_signal(errno == EPIPE ? SIGPIPE : SIGXFSZ, blocked);
         return false;
     }
 
-    /// REQUIRES: the signal is blocked.
-    static void discard_signal(int number) noexcept {
+    /// Only a blocked signal can be waited for.
+    static void discard_signal(int number, const SignalsBlocked& /*blocked*/) noexcept {
         sigset_t set;
         if (::sigpending(&set) != 0 || sigismember(&set, number) != 1) return;
         sigemptyset(&set);  // without "::", because these are macros on macOS
