@@ -25,18 +25,18 @@ class FencingToken {
     /// Restores a token from its `value()`. With 0, the token is empty.
     constexpr explicit FencingToken(std::uint64_t value) : value_{value} {}
 
-    /// Returns the number. Throws `std::logic_error` if the token is empty: all holders would send the same number, and a
-    /// resource would admit them all.
+    /// Returns the number. Throws `std::logic_error` if the token is empty: all holders would send the same number,
+    /// and a resource would admit them all.
     [[nodiscard]] constexpr std::uint64_t value() const {
         if (value_ == 0) {
             throw std::logic_error(
-                "kunci: this fencing token is empty; take the lock with {.fencing = true}, or write "
-                "value_or(0) "
-                "to save a token that may be empty");
+                "kunci: this fencing token is empty; take the lock with {.fencing = true}, "
+                "or write value_or(0) to save a token that may be empty");
         }
         return value_;
     }
-    /// Returns the number, or `if_empty`. `FencingToken{token.value_or(0)}` equals `token`, so a gate can be saved that way.
+    /// Returns the number, or `if_empty`. `FencingToken{token.value_or(0)}` equals `token`, so a gate can be saved
+    /// that way.
     [[nodiscard]] constexpr std::uint64_t value_or(std::uint64_t if_empty) const noexcept {
         return value_ != 0 ? value_ : if_empty;
     }

@@ -88,7 +88,8 @@ template <typename Net, typename Value>
 }
 
 /// Runs `with_lock`: acquires, runs the work, and releases. `Finish` makes the handler's arguments from a
-/// `ScopeResult`, and has a member `hides_loss` if no caller hears of a loss. All steps run on one strand, because a cancellation signal is not thread-safe.
+/// `ScopeResult`, and has a member `hides_loss` if no caller hears of a loss. All steps run on one strand, because
+/// a cancellation signal is not thread-safe.
 ///
 /// It is no coroutine. That would have to reset its cancellation state to await the release, and the caller
 /// shares that state.
