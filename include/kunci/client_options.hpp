@@ -49,9 +49,9 @@ struct ClientOptions {
     /// On one server, a lock with several holders has a queue all the same. These waiters poll for their turn there.
     bool hand_off = true;
 
-    /// Whether the client checks between refreshes that its servers still have its locks. A guard then learns within
-    /// about `ttl / 30`, or a second if that is longer, that its server has lost all keys: by a restart, FLUSHALL or
-    /// eviction. Otherwise it learns that at its next refresh, up to `ttl / 3` later.
+    /// Whether the client checks between refreshes that its servers still have its locks. A guard then learns within about a
+    /// second that its server has lost all keys: by a restart, FLUSHALL or eviction. After a restart, that is before a rival
+    /// gets the lock. Otherwise it learns that at its next refresh, up to `ttl / 3` later.
     ///
     /// A heartbeat is an extra refresh of one guard. It costs each server at most one command a second, while a
     /// guard is older than that. It is no event for the observer. It needs a `HeartbeatConnection`, such as

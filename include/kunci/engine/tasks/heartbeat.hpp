@@ -29,9 +29,8 @@ class Heartbeat {
     // ---- thread-safe; the caller holds no tenure's mutex ------------------------------------------------
 
     /// Call after a guard has been added. It takes no mutex, because each short lock comes here.
-    void note_guard(TimePoint acquired_at, Duration ttl) noexcept {
-        lower(shortest_ttl_, ttl);
-        if (review_by(saturating_add(acquired_at, protocol::heartbeat_interval(ttl)))) guards_.wake();
+    void note_guard(TimePoint acquired_at) noexcept {
+        if (review_by(saturating_add(acquired_at, protocol::heartbeat_interval))) guards_.wake();
     }
 
     /// See `protocol::HeartbeatPlan::note_missing`.
@@ -54,7 +53,7 @@ class Heartbeat {
         // First, so that a guard which the review misses sets it again.
         review_at_ = TimePoint::max();
         const std::lock_guard lock{mutex_};
-        plan_.begin_review(count_servers(nodes_), shortest_ttl_);
+        plan_.begin_review(count_servers(nodes_));
         guards_.rearrange([&](protocol::Timers<Watched>& timers) {
             timers.for_each_while([&](const Watched& guard) {
                 consider(guard, now);
@@ -116,13 +115,9 @@ class Heartbeat {
     }
 
     /// Returns true if that is sooner than planned.
-    bool review_by(TimePoint at) noexcept { return lower(review_at_, at); }
-
-    /// Sets `least` to `value` if that is less, and returns whether it has.
-    template <typename T>
-    static bool lower(std::atomic<T>& least, T value) noexcept {
-        for (T old = least; value < old;) {
-            if (least.compare_exchange_weak(old, value)) return true;
+    bool review_by(TimePoint at) noexcept {
+        for (TimePoint old = review_at_; at < old;) {
+            if (review_at_.compare_exchange_weak(old, at)) return true;
         }
         return false;
     }
@@ -130,8 +125,7 @@ class Heartbeat {
     TimerQueue<Watched>& guards_;
     Transport& nodes_;
     std::atomic<TimePoint> review_at_{TimePoint::max()};
-    std::atomic<Duration> shortest_ttl_{Duration::max()};  // of all guards so far
-    std::vector<Order> orders_;                            // by server
+    std::vector<Order> orders_;     // by server
     std::mutex mutex_;              // taken before that of `guards_`, and that before those of the tenures
     protocol::HeartbeatPlan plan_;  // guarded by mutex_
 };

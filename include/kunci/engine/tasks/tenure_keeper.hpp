@@ -129,7 +129,7 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
         loss_timer.add(self, watch_at);
         if (!grant().auto_refresh()) return;
         refresher().add(std::move(self), refresh_at);
-        if (Heartbeat* heartbeat = loss_timer.heartbeat()) heartbeat->note_guard(acquired_at_, grant().ttl);
+        if (Heartbeat* heartbeat = loss_timer.heartbeat()) heartbeat->note_guard(acquired_at_);
         // The loss timer has missed this guard if the server changed between the grant and now.
         const TimePoint new_server_at = client.nodes->new_server_at();
         if (!protocol::Tenure::may_be_older(new_server_at, held_until_, grant().ttl)) return;
@@ -238,8 +238,7 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
         if (locked->held_until() <= now || now >= grant().refresh_until) return std::nullopt;
         const TimePoint end = locked->certain_until(node);
         const bool is_lacking = end == TimePoint::min();
-        return {{.ttl = grant().ttl,
-                 .confirmed_at = is_lacking ? acquired_at_ : grant().confirmed_at(end),
+        return {{.confirmed_at = is_lacking ? acquired_at_ : grant().confirmed_at(end),
                  .is_lacking = is_lacking}};
     }
 

@@ -18,16 +18,14 @@ using Servers = std::vector<std::size_t>;
 class HeartbeatPlanTest : public ::testing::Test {
   protected:
     /// Each key stands for its own guard.
-    Key& add(Duration ttl = 30s, std::size_t server = 0) {
-        Key& key = keys_.emplace_back(Key{.server = server, .ttl = ttl, .confirmed_at = now_});
+    Key& add(std::size_t server = 0) {
+        Key& key = keys_.emplace_back(Key{.server = server, .confirmed_at = now_});
         key.guard = &key;
         return key;
     }
 
     Chosen review(std::size_t servers = 1) {
-        Duration shortest_ttl = Duration::max();
-        for (const Key& each : keys_) shortest_ttl = std::min(shortest_ttl, each.ttl);
-        plan_.begin_review(servers, shortest_ttl);
+        plan_.begin_review(servers);
         for (considered_ = 0; considered_ < keys_.size() && !plan_.has_seen_enough(); ++considered_)
             plan_.consider(keys_[considered_]);
         Chosen chosen;
@@ -53,12 +51,6 @@ class HeartbeatPlanTest : public ::testing::Test {
     Servers swept_;
     std::size_t considered_ = 0;
 };
-
-TEST(HeartbeatInterval, is_a_thirtieth_of_the_ttl_and_at_least_a_second) {
-    EXPECT_EQ(heartbeat_interval(3s), 1s);
-    EXPECT_EQ(heartbeat_interval(30s), 1s);
-    EXPECT_EQ(heartbeat_interval(5min), 10s);
-}
 
 TEST_F(HeartbeatPlanTest, plans_nothing_without_guards) {
     add();
@@ -93,18 +85,9 @@ TEST_F(HeartbeatPlanTest, takes_the_guards_in_turn_once_a_second) {
     }
 }
 
-TEST_F(HeartbeatPlanTest, keeps_the_pace_of_the_shortest_ttl_but_asks_the_oldest_key) {
-    const Key& slow = add(1h);
-    now_ += 5s;
-    EXPECT_EQ(review(), Chosen{});
-    add();
-    now_ += 1s;
-    EXPECT_EQ(review(), Chosen{&slow});
-}
-
 TEST_F(HeartbeatPlanTest, takes_the_refreshes_of_a_short_ttl_for_no_heartbeat_of_the_others) {
     const Key& usual = add();
-    Key& quick = add(2s);
+    Key& quick = add();
     for (int i = 0; i < 3; ++i) {
         quick.confirmed_at = now_ + 700ms;
         now_ += 1s;
@@ -124,7 +107,7 @@ TEST_F(HeartbeatPlanTest, claims_a_lacking_key_only_if_the_server_has_no_other) 
 
 TEST_F(HeartbeatPlanTest, looks_at_few_of_very_many_keys_but_finds_the_only_one_of_a_server) {
     for (int i = 0; i < 10'000; ++i) add();
-    const Key& lonely = add(30s, 2);
+    const Key& lonely = add(2);
     now_ += 1s;
     EXPECT_EQ(review(2), (Chosen{&keys_.front(), &lonely}));
     now_ += 1s;
@@ -135,24 +118,19 @@ TEST_F(HeartbeatPlanTest, looks_at_few_of_very_many_keys_but_finds_the_only_one_
     EXPECT_LT(considered_, 300U);
 }
 
-TEST_F(HeartbeatPlanTest, keeps_the_pace_of_a_guard_that_it_does_not_look_at) {
-    for (int i = 0; i < 1000; ++i) add(2min);
-    now_ += 4s;
-    review();
-    EXPECT_EQ(next_review_at_, now_ + 4s);
-    now_ = next_review_at_;
-    review();
-    EXPECT_EQ(next_review_at_, now_ + 4s) << "there is no such guard yet";
-    add();
-    now_ += 1s;
-    EXPECT_EQ(review(), Chosen{&keys_.front()});
+TEST_F(HeartbeatPlanTest, keeps_its_pace_without_looking_at_all_keys) {
+    for (int i = 0; i < 1000; ++i) add();
+    for (int i = 0; i < 3; ++i) {
+        now_ += 1s;
+        EXPECT_EQ(review(), Chosen{&keys_.front()});
+        EXPECT_EQ(next_review_at_, now_ + 1s);
+    }
     EXPECT_LT(considered_, 300U);
-    EXPECT_EQ(next_review_at_, now_ + 1s);
 }
 
 TEST_F(HeartbeatPlanTest, sweeps_the_server_of_a_missing_key_once) {
     const TimePoint confirmed_at = add().confirmed_at;
-    add(30s, 1);
+    add(1);
     now_ += 10ms;
     EXPECT_TRUE(starts_sweep(confirmed_at));
     review(2);

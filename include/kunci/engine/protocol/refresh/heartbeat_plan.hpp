@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/connection/restart_grace.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -10,13 +11,9 @@
 
 namespace kunci::detail::protocol {
 
-/// No server gets heartbeats more often than this.
-inline constexpr Duration shortest_heartbeat_interval = std::chrono::seconds{1};
-
-/// The longest that a guard with this `ttl` lets its server go unchecked.
-[[nodiscard]] constexpr Duration heartbeat_interval(Duration ttl) {
-    return std::max(ttl / 30, shortest_heartbeat_interval);
-}
+/// How long a guard lets its server go unchecked. It is the same for any `ttl`, because a rival does not know the `ttl` of
+/// the holder that a restart has forgotten.
+inline constexpr Duration heartbeat_interval = std::chrono::seconds{1};
 
 /// Decides which guards of a client get a heartbeat, and when. It uses no clock, thread or socket. Not thread-safe.
 ///
@@ -33,7 +30,6 @@ class HeartbeatPlan {
     struct Key {
         const void* guard = nullptr;
         std::size_t server = 0;
-        Duration ttl{0};
         /// When the last successful request for it was sent. Without one, the time of the grant.
         TimePoint confirmed_at;
         /// The guard of a Redlock may lack its key on a server. Its heartbeat is then a claim. That proves nothing
@@ -43,6 +39,7 @@ class HeartbeatPlan {
 
     /// A heartbeat may be this late. Otherwise each guard that is almost old enough for one could cost a review.
     static constexpr Duration shortest_review_pause = std::chrono::milliseconds{50};
+    static_assert(heartbeat_interval + shortest_review_pause < restart_grace);
 
     /// Call when a key is missing that was last confirmed at `confirmed_at`. Returns true if a review is due now.
     ///
@@ -61,10 +58,9 @@ class HeartbeatPlan {
 
     // ---- a review: `begin_review`, `consider` for the keys, and `end_review` ----------------------------
 
-    /// `servers`: how many there are. `shortest_ttl`: no guard has a shorter one.
-    void begin_review(std::size_t servers, Duration shortest_ttl) {
+    /// `servers`: how many there are.
+    void begin_review(std::size_t servers) {
         for (Server& each : servers_) each.review = {};
-        shortest_interval_ = heartbeat_interval(shortest_ttl);
         considered_ = 0;
         undecided_servers_ = servers;
     }
@@ -73,10 +69,9 @@ class HeartbeatPlan {
         Server& server = server_at(key.server);
         Review& review = server.review;
         if (review.oldest.guard == nullptr || is_better_test(key, review.oldest)) review.oldest = key;
-        const Duration interval = heartbeat_interval(key.ttl);
-        const TimePoint due_at = saturating_add(std::max(server.checked_at, key.confirmed_at), interval);
+        const TimePoint due_at =
+            saturating_add(std::max(server.checked_at, key.confirmed_at), heartbeat_interval);
         review.due_at = std::min(review.due_at, due_at);
-        review.interval = std::min(review.interval, interval);
         ++considered_;
         const bool is_old = key.confirmed_at <= server.checked_at;
         if (is_old && !std::exchange(review.has_old_key, true) && undecided_servers_ != 0)
@@ -96,15 +91,14 @@ class HeartbeatPlan {
         TimePoint next_review_at = TimePoint::max();
         for (std::size_t index = 0; index < servers_.size(); ++index) {
             Server& server = servers_[index];
-            if (has_seen_enough()) allow_for_unseen_keys(server);
             TimePoint next = server.review.due_at;
             if (next <= now) {
                 choose(server.review.oldest);
                 server.checked_at = now;
-                next = saturating_add(now, server.review.interval);
+                next = saturating_add(now, heartbeat_interval);
             }
             next = std::max(next, now + shortest_review_pause);
-            const TimePoint may_sweep_at = saturating_add(server.swept_at, shortest_heartbeat_interval);
+            const TimePoint may_sweep_at = saturating_add(server.swept_at, heartbeat_interval);
             if (server.wants_sweep && now >= may_sweep_at) {
                 server.sweep_ends_at = sweep(index);
                 server.swept_at = server.checked_at = now;
@@ -127,7 +121,6 @@ class HeartbeatPlan {
         Key oldest;
         bool has_old_key = false;
         TimePoint due_at = TimePoint::max();
-        Duration interval = Duration::max();
     };
 
     struct Server {
@@ -143,14 +136,6 @@ class HeartbeatPlan {
         return key.confirmed_at < other.confirmed_at;
     }
 
-    /// A review that has ended early may have missed the guard with the shortest ttl.
-    void allow_for_unseen_keys(Server& server) const {
-        Review& review = server.review;
-        if (!review.has_old_key) return;  // a server that has gone
-        review.interval = std::min(review.interval, shortest_interval_);
-        review.due_at = std::min(review.due_at, saturating_add(server.checked_at, shortest_interval_));
-    }
-
     [[nodiscard]] Server& server_at(std::size_t index) {
         if (index >= servers_.size()) servers_.resize(index + 1);
         return servers_[index];
@@ -158,7 +143,6 @@ class HeartbeatPlan {
 
     std::vector<Server> servers_;
     // Of the current review:
-    Duration shortest_interval_ = shortest_heartbeat_interval;
     std::size_t considered_ = 0;
     std::size_t undecided_servers_ = 0;  // those without an old key so far
 };

@@ -93,7 +93,7 @@ class RefreshPlan {
         if (last.in_flight() || node.key.certain_until() >= saturating_add(time, terms.validity())) return;
         const bool has_failed = last.sent_at() >= time;
         plan_extra(node, terms,
-                   has_failed ? saturating_add(last.sent_at(), heartbeat_interval(terms.ttl)) : now);
+                   has_failed ? saturating_add(last.sent_at(), longest_extra_pause(terms)) : now);
     }
 
     [[nodiscard]] bool allows_refresh(const LeaseTerms& terms, TimePoint at) const {
@@ -122,16 +122,21 @@ class RefreshPlan {
     /// How much jitter and rounding to a tick together may bring a regular refresh forward.
     [[nodiscard]] static Duration longest_lead(Duration interval) { return interval / 10; }
 
+    /// Each guard sends its own claims and confirmations, unlike the heartbeat. So they get rarer with a long `ttl`.
+    [[nodiscard]] static Duration longest_extra_pause(const LeaseTerms& terms) {
+        return std::max(terms.ttl / 30, heartbeat_interval);
+    }
+
     /// The pause before the next claim of a node that lacks the key. After a refusal, the other key is most often that of
     /// a rival's try, which soon goes. So the pause is a sixteenth of the time since the claims began. A node that fails gets
     /// the longest pause.
     [[nodiscard]] static Duration claim_pause(const LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
-        if (!node.exchange.is_definite()) return heartbeat_interval(terms.ttl);
+        if (!node.exchange.is_definite()) return longest_extra_pause(terms);
         return growing_pause(node, terms, now);
     }
     [[nodiscard]] static Duration growing_pause(const LeaseNode& node, const LeaseTerms& terms,
                                                 TimePoint now) {
-        return std::clamp((now - node.claims_from) / 16, shortest_claim_pause, heartbeat_interval(terms.ttl));
+        return std::clamp((now - node.claims_from) / 16, shortest_claim_pause, longest_extra_pause(terms));
     }
 
     void plan_regular(LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
