@@ -29,6 +29,7 @@ struct LockOptions {
     /// `BatchMutex`, 0 means no limit too.
     ///
     /// A call can take longer than this:
+    /// - A server that has just started grants the lock only when it is 1.5 s old. That delay does not count.
     /// - The first attempt gets 100 ms even if the wait is shorter. With 0, only the limits under
     ///   `ClientOptions::operation_timeout` apply.
     /// - `LockOperations::lock()` and `LockOperations::acquire()` may send one more command, to report the

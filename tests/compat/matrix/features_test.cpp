@@ -5,6 +5,7 @@
 
 #include "support/account.hpp"
 #include "support/locks_on_redis.hpp"
+#include "support/restart_grace.hpp"
 #include "support/server_faults.hpp"
 
 #include <gtest/gtest.h>
@@ -139,6 +140,12 @@ TEST_F(Features, redlock_works_with_one_of_three_servers_dead) {
     lock_refresh_and_release(quorum, true);
     EXPECT_TRUE(gone(second, "lock:k", 10s));
     EXPECT_TRUE(gone(third, "lock:k", 10s));
+}
+
+TEST_F(Features, a_lock_is_granted_while_the_client_asks_for_the_age_of_the_server) {
+    const RestartGrace on;
+    Locks locks = client(server.url());
+    lock_refresh_and_release(locks, false);
 }
 
 TEST_F(Features, min_uptime_keeps_a_young_server_out_until_it_is_old_enough) {

@@ -10,12 +10,14 @@
 #include "support/outcomes.hpp"
 #include "support/queue_reaches.hpp"
 #include "support/recording_observer.hpp"
+#include "support/restart_grace.hpp"
 
 #include <asio/io_context.hpp>
 #include <gtest/gtest.h>
 
 #include <atomic>
 #include <chrono>
+#include <filesystem>
 #include <functional>
 #include <future>
 #include <optional>
@@ -146,6 +148,18 @@ TEST_P(BehindProxy, readers_share_a_lock_and_queue_behind_a_writer) {
 
 TEST_P(BehindProxy, guards_and_waits_outlast_a_restart_of_the_server) {
     expect_all_to_outlast([&] { server.kill(); }, [&] { server.restart(); });
+}
+
+TEST_P(BehindProxy, a_new_client_waits_for_the_holder_that_a_restart_has_forgotten) {
+    Locks holder = client(proxy.url());
+    const LockGuard guard = holder.lock("k", {.ttl = 5min, .wait_timeout = 20s});
+    server.kill();
+    std::filesystem::remove_all(server.directory() + "/appendonlydir");
+    server.restart();
+    const RestartGrace on;
+    Locks rival = client(proxy.url());
+    const LockGuard next = rival.lock("k", {.wait_timeout = 20s});
+    EXPECT_FALSE(guard.held()) << repeat_if_stalled(200ms);
 }
 
 TEST_P(BehindProxy, guards_and_waits_outlast_a_stall_of_the_server) {

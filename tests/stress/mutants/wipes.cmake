@@ -14,13 +14,21 @@ mutant(heartbeat_of_the_youngest "the oldest key gets the heartbeat" ${unnoticed
 change(${heartbeat_plan} "key.confirmed_at < other.confirmed_at"
     "MUTANT ? key.confirmed_at > other.confirmed_at : ORIGINAL")
 
+mutant(no_restart_grace "a grant waits for the holder that a restart has forgotten" ORACLE restart WITHIN 30
+    WORLD --restarts)
+change(engine/protocol/lease.hpp "return end_of_restart_grace(nodes_, terms_.quorum());"
+    "if (MUTANT) return TimePoint::min(); ORIGINAL")
+
+mutant(shortcut_without_grace "a plain SET waits for it too" ORACLE restart WITHIN 100 WORLD --restarts)
+change(engine/protocol/shortcuts.hpp "outcome.restart_grace() == Duration::zero()" "(MUTANT || ORIGINAL)")
+
 mutant(no_early_claim "a guard soon claims the skipped servers" ${lost} WITHIN 300)
 change(engine/protocol/refresh/refresh_plan.hpp "if (node.has_key()) return;" "if (MUTANT) return; ORIGINAL")
 
 mutant(slow_claim_after_a_failure "a server that was away gets its keys within a second" ORACLE wipe_survival WITHIN 30
     WORLD --survival --servers 3)
-change(engine/protocol/refresh/refresh_plan.hpp "return heartbeat_interval(terms.ttl);"
-    "return MUTANT ? terms.ttl : heartbeat_interval(terms.ttl);")
+change(engine/protocol/refresh/refresh_plan.hpp "return longest_extra_pause(terms);"
+    "if (MUTANT) return terms.ttl; ORIGINAL")
 
 mutant(turn_kept_from_the_holder "a waiter soon frees the server of the queue" ORACLE wipe_survival WITHIN 100
     WORLD --survival --servers 3)

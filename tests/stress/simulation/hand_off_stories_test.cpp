@@ -401,13 +401,14 @@ TEST_CASE("waiters return to their places after a restart that has lost the queu
     for (std::size_t turn = 1; turn < 4; ++turn) CHECK(stage.idle_before(turn) <= 4 * round_trip);
 }
 
-TEST_CASE("waiters keep their order after an outage that has lost the queue and the lock") {
+TEST_CASE("waiters keep their order on a new master that lacks the queue and the lock") {
     Stage stage;
     SimulatedServer& server = stage.world.server(0);
     server.command({"SET", "lock:k", "foreign"});
     for (std::size_t i = 1; i < 6; ++i) stage.visit(6 - i, static_cast<int>(i) * 100ms, 100ms, waits(50ms));
     stage.world.at(1s, [&] { server.stop(); });
-    stage.world.at(6s, [&] { server.start(false); });
+    // After a restart, all of them would begin anew at the end of its grace.
+    stage.world.at(6s, [&] { server.promote(kunci::testing::ModelRedis{}); });
     CHECK(stage.run() == Clients{5, 4, 3, 2, 1});
 }
 

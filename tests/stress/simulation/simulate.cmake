@@ -45,6 +45,9 @@ add_simulation(event_loop_failovers 1000 --event-loop --failovers --servers 1 --
 add_simulation(wipes 1000 --wipes --servers 1)
 add_simulation(wipes_with_the_default_ttl 100 --wipes --default-ttl --kinds --servers 1)
 add_simulation(event_loop_wipes_on_three_servers 100 --event-loop --wipes --default-ttl --servers 3)
+add_simulation(restarts 100 --restarts --kinds --servers 1)
+add_simulation(event_loop_restarts 50 --event-loop --restarts --servers 1 --threads 2)
+add_simulation(restarts_on_three_servers 50 --restarts --servers 3)
 add_simulation(guards 300 --guards --servers 1)
 add_simulation(guards_without_a_heartbeat 100 --guards --no-heartbeat --servers 1)
 # Seed 186: a regular refresh on two servers took the place of the heartbeat on the third.

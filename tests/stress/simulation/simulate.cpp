@@ -42,7 +42,7 @@ namespace {
 constexpr std::string_view usage =
     R"(usage: kunci_simulate [--servers N] [--clients N] [--threads N] [--seed N] [--schedules N | --seconds N]
                       [--storm] [--plain] [--far] [--slewed-clocks] [--long-holds]
-                      [--moving-names | --failovers | --wipes]
+                      [--moving-names | --failovers | --wipes | --restarts]
                       [--event-loop] [--own-refresher] [--kinds] [--lock-delay] [--default-ttl] [--no-heartbeat]
                       [--batches | --burst | --guards | --ledger | --lone-caller | --scenarios [--simplest] |
                        --sharers | --survival | --turns | --unequal | --upkeep]
@@ -64,6 +64,7 @@ test that shows the same; and exits with 1. If an assertion fails, prints that c
 --moving-names  now and then the name of one server leads to another
 --failovers  now and then a replica takes the place of a server, and may lack its latest writes
 --wipes      now and then a server loses all its keys, by FLUSHALL or a quick restart
+--restarts   all options but the wait are the defaults, and the only fault is that servers restart without their keys
 --default-ttl  the ttl and the operation timeout are the defaults, and a hold outlasts several heartbeats
 --no-heartbeat  the clients send none
 --own-refresher  each guard has a refresher of its own
@@ -171,6 +172,15 @@ void use_default_ttl(testing::World& world) {
     world.longest_hold = std::chrono::seconds{6};
 }
 
+/// Any other fault could excuse a second holder. The holds are long, so that most restarts meet a holder and a waiter.
+void only_restart(testing::World& world) {
+    world.lock = {.wait_timeout = std::chrono::seconds{5}};
+    world.client = {};
+    world.longest_hold = std::chrono::seconds{6};
+    world.likelihoods = testing::Likelihoods::none();
+    world.likelihoods.empty_restart = 3;
+}
+
 /// The breaks are so short that groups form. A Redlock has no limits, and no fencing tokens for readers.
 void mix_kinds(testing::World& world) {
     world.longest_break /= 4;
@@ -208,6 +218,7 @@ std::vector<Option> options_of_world(Settings& settings) {
             {"--moving-names", [&](auto) { world.likelihoods.moved_name = 1; }},
             {"--failovers", [&](auto) { world.likelihoods.failover = 4; }},
             {"--wipes", [&](auto) { world.likelihoods.flush = world.likelihoods.empty_restart = 2; }},
+            {"--restarts", [&](auto) { only_restart(world); }},
             {"--default-ttl", [&](auto) { use_default_ttl(world); }},
             {"--no-heartbeat", [&](auto) { world.client.heartbeat = false; }},
             {"--own-refresher", [&](auto) { world.lock.own_refresher = true; }},

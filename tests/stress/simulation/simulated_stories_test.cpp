@@ -124,17 +124,14 @@ SCENARIO("a command that takes the lock arrives when that has long been given ba
     }
 }
 
-SCENARIO("another server takes the place of one that has failed, and does not know of the lock") {
-    GIVEN("a holder, and a replica that has not seen its key yet") {
+SCENARIO("a server loses its keys without a restart, and so grants the lock again at once") {
+    GIVEN("a holder, and somebody who flushes its server") {
         Simulation world{calm(1)};
         auto& first = world.client(0);
         auto& second = world.client(1);
         kunci::FencingGate resource;
-        world.at(1100ms, [&] {  // just after a heartbeat
-            world.server(0).stop();
-            world.server(0).start(false);
-        });
-        WHEN("somebody else asks the new one") {
+        world.at(1100ms, [&] { world.server(0).command({"FLUSHALL"}); });  // just after a heartbeat
+        WHEN("somebody else asks for the lock") {
             bool both = false;
             bool first_is_refused = false;
             first.start([&] {

@@ -353,6 +353,25 @@ TEST_CASE("clocks that are further apart than their allowance break the rule tha
     CHECK(found->broken->name == "containment");
 }
 
+TEST_CASE("a server that keeps restarting fails a call whose wait has a limit, and ends no other wait") {
+    Simulation world{{.clients = 2, .likelihoods = Likelihoods::none()}};
+    for (auto at = 0s; at < 20s; ++at) world.at(at, [&] { world.restart_empty(0, 0s); });
+    std::error_code error;
+    world.client(0).start([&] {
+        world.client(0).sleep(100ms);
+        CHECK_FALSE(world.client(0).locks().try_lock("a", {}, error).was_free());
+        CHECK(world.now() < 8s);
+    });
+    world.client(1).start([&] {
+        world.client(1).sleep(100ms);
+        const auto guard = world.client(1).locks().lock("b", {.wait_timeout = kunci::TimeSpan::max()});
+        CHECK(world.now() >= 20400ms);
+    });
+    world.run();
+    CHECK(error == kunci::Errc::too_young);
+    CHECK_FALSE(world.broken());
+}
+
 TEST_CASE("servers that have lost their data and vote at once break it, too") {
     const auto found = find_broken({.servers = 3, .late_restart = false}, 100);
     REQUIRE(found);
@@ -363,10 +382,7 @@ TEST_CASE("with two holders at once, the resource refuses the older one by its f
     // Both act under the lock: the second holder as soon as it has the lock, the first one after that.
     Simulation world{{.clients = 2, .likelihoods = Likelihoods::none()}};
     kunci::FencingGate gate;
-    world.at(1s, [&] {
-        world.server(0).stop();
-        world.server(0).start(false);
-    });
+    world.at(1s, [&] { world.server(0).command({"FLUSHALL"}); });
     bool first_is_let_in = true;
     bool second_is_let_in = false;
     world.client(0).start([&] {

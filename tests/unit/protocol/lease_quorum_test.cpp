@@ -50,6 +50,24 @@ TEST(LeaseOnFiveNodes, is_held_as_soon_as_three_have_granted) {
     EXPECT_EQ(s.lease.phase(), Phase::held);
 }
 
+TEST(LeaseOnFiveNodes, waits_a_little_for_older_servers_if_its_quorum_has_a_young_one) {
+    for (const bool another_grants : {true, false}) {
+        LeaseScript s{five_nodes};
+        s.lease.begin({.deadline = s.now + 1s, .is_last = true});
+        const TimePoint start = s.now;
+        const auto requests = s.requests();
+        s.answer(requests[0], {kunci::Reply::status("OK"), 1, 1400ms});
+        s.answer(requests[1], {kunci::Reply::status("OK"), 2, 900ms});
+        s.answer(requests[2], LeaseScript::ok());
+        s.answer(requests[3], LeaseScript::ok());
+        EXPECT_EQ(s.lease.try_state(), Try::pending);
+        another_grants ? static_cast<void>(s.answer(requests[4], LeaseScript::ok()))
+                       : s.wait_for_stragglers();
+        EXPECT_EQ(s.lease.try_state(), Try::granted);
+        EXPECT_EQ(s.lease.grace_ends_at(), another_grants ? start : start + 900ms);
+    }
+}
+
 TEST(LeaseOnFiveNodes, is_refused_as_soon_as_no_quorum_is_left) {
     LeaseScript s{five_nodes};
     s.lease.begin({.deadline = s.now + 1s, .is_last = true});

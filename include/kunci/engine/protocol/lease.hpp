@@ -277,6 +277,9 @@ class Lease {
     /// Until this time the lock is certainly ours.
     [[nodiscard]] TimePoint valid_until() const { return vote().valid_until(nodes_); }
 
+    /// Before this time, a rival may still hold the lock: a server has forgotten it in a restart, and it does not know yet.
+    [[nodiscard]] TimePoint grace_ends_at() const { return end_of_restart_grace(nodes_, terms_.quorum()); }
+
     /// Until this time `node` certainly holds our token.
     [[nodiscard]] TimePoint certain_until(NodeIndex node) const { return nodes_[node].key.certain_until(); }
 
@@ -526,6 +529,7 @@ class Lease {
             return nullptr;
         }
         node.exchange.came_from(index);
+        if (outcome.has_reply()) node.grace_ends_at = saturating_add(now, outcome.restart_grace());
         node.note_doubt();
         node.review_acquires();
         if (falls_back(node, has_named_queue(index), now)) return nullptr;

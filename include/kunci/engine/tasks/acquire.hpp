@@ -39,6 +39,7 @@ namespace kunci::detail::tasks {
 /// The task that acquires a lock, in four stages:
 /// 1. The shortcut: one SET, which is all that most locks need.
 /// 2. Otherwise the wait: the steps of a `protocol::Caller`, which stands in a `protocol::Line` between them.
+///    If a server grants the lock within its restart grace, the key is given back, and the wait begins anew after that.
 /// 3. After a failure, its explanation. That may take one more command.
 /// 4. After a grant, a guard or a token takes the lock over.
 ///
@@ -144,10 +145,13 @@ class Acquire final : protocol::Caller::Owner {
     /// What an acquire needs unless its shortcut succeeds.
     struct Machines {
         Machines(Acquire& task, protocol::Caller::History history)
+            : Machines{task, std::move(history), task.token_.view(), task.policy_} {}
+        Machines(Acquire& task, protocol::Caller::History history, std::string_view token,
+                 const protocol::RetryPolicy& policy)
             : tracked{task.pump_.track_thread(
                   task.key_.view().substr(task.client_.options.key_prefix.size()))},
-              lease{LockKey{task.key_}, task.token_.view(), task.terms_, task.token_.seed(0)},
-              caller{task, lease, task.policy_, task.token_.seed(1), std::move(history)},
+              lease{LockKey{task.key_}, token, task.terms_, task.token_.seed(0)},
+              caller{task, lease, policy, task.token_.seed(1), std::move(history)},
               membership{task.visit_, task.key_.view(), caller, task.token_.seed(0)} {}
 
         const std::shared_ptr<void> tracked;
@@ -162,6 +166,7 @@ class Acquire final : protocol::Caller::Owner {
         std::optional<protocol::TtlQuery> ttl_query;
         std::optional<protocol::Failure> failure;
         Duration shortest_step = Duration::max();  // of those that got a reply
+        std::optional<TimePoint> begins_at;        // set while a restart grace keeps it from its first try
         bool has_told_of_waiting = false;
     };
     using State = protocol::Caller::State;
@@ -174,9 +179,13 @@ class Acquire final : protocol::Caller::Owner {
         }
         Machines& m = *machines_;
         if (!m.ttl_query) {
+            if (const std::optional<TimePoint> until = await_restart_grace(m)) return until;
             if (const std::optional<TimePoint> until = wait(m)) return until;
             end_wait(m);
-            if (m.caller.state() == State::granted && m.why_no_quorum.empty()) return std::nullopt;
+            if (m.caller.state() == State::granted && m.why_no_quorum.empty()) {
+                if (!has_caller_ || now() >= m.lease.grace_ends_at()) return std::nullopt;
+                if (may_begin_anew(m)) return begin_anew(m.lease.grace_ends_at());
+            }
         }
         return has_caller_ ? explain(m) : std::nullopt;
     }
@@ -312,10 +321,8 @@ class Acquire final : protocol::Caller::Owner {
         const std::optional<Duration> outage = m.outage.note(report, m.caller.attempts(), now());
         if (!outage) return;
         const std::string words = protocol::words_of(report.verdict(), client_.address_of());
-        client_.log.write_outage(
-            protocol::words_of_outage(key_.view(), *outage,
-                                      words.empty() ? cause_of(report.verdict().code) : words),
-            now());
+        const std::string_view cause = protocol::words_or_cause(words, report.verdict().code);
+        client_.log.write_outage(protocol::words_of_outage(key_.view(), *outage, cause), now());
     }
 
     void note_step_estimate(Machines& m) const {
@@ -357,6 +364,36 @@ class Acquire final : protocol::Caller::Owner {
         m.follower.reset();
     }
 
+    [[nodiscard]] bool may_begin_anew(const Machines& m) const {
+        const Duration delay = m.caller.retry_policy().started - policy_.started;
+        return policy_.is_unlimited() || delay < protocol::wait::longest_delay_by_restarts;
+    }
+
+    /// Gives the grant back, and returns `at`. To keep the key would use up its lease, would make rivals fail whose wait ends
+    /// meanwhile, and would keep the forgotten holder of a Redlock from restoring its own.
+    [[nodiscard, gnu::cold]] TimePoint begin_anew(TimePoint at) {
+        protocol::RetryPolicy policy = machines_->caller.retry_policy();
+        policy.started += saturating_until(now(), at);  // so the delay does not count against the wait
+        terms_.unprobed = machines_->lease.unprobed();
+        auto next = std::make_unique<Machines>(*this, protocol::Caller::History{.owed_on = NodeSet::all()},
+                                               new_token().view(), policy);
+        next->begins_at = at;
+        next->has_told_of_waiting = machines_->has_told_of_waiting;
+        give_back(std::exchange(machines_, std::move(next))->lease);
+        return at;
+    }
+
+    /// Returns when to go on, or nothing once the first try may follow.
+    [[nodiscard]] std::optional<TimePoint> await_restart_grace(Machines& m) {
+        if (!m.begins_at || is_cancelled() || pump_.stop_requested()) return std::nullopt;
+        if (now() < *m.begins_at) return m.begins_at;
+        // All calls of the last 1.5 s are due at once, so an event loop lets them go on as it has room.
+        const TimePoint latest = saturating_add(*m.begins_at, client_.background_timeout());
+        if (now() < latest && !pump_.may_poll(true)) return latest;
+        m.begins_at.reset();
+        return std::nullopt;
+    }
+
     // What `protocol::Caller` needs:
     void wake() noexcept override { pump_.signal(); }
     bool may_send(bool is_routine) override { return pump_.may_poll(is_routine); }
@@ -395,9 +432,13 @@ class Acquire final : protocol::Caller::Owner {
         // A single try without an exception has no message, and may come in a tight loop.
         if (m.caller.report().refused() && (purpose_.holder_ttl || !policy_.once()))
             holder.is_this_client = is_held_by_this_client(purpose_.holder_ttl);
-        m.failure = m.why_no_quorum.empty()
-                        ? protocol::failure_of_wait(key_.view(), m.caller, holder, client_.address_of())
-                        : protocol::failure_of_no_quorum(key_.view(), m.why_no_quorum);
+        if (!m.why_no_quorum.empty()) {
+            m.failure = protocol::failure_of_no_quorum(key_.view(), m.why_no_quorum);
+        } else if (m.caller.state() == State::granted) {
+            m.failure = protocol::failure_of_restarts(key_.view());
+        } else {
+            m.failure = protocol::failure_of_wait(key_.view(), m.caller, holder, client_.address_of());
+        }
         if (client_.has_observer() && purpose_.tells_failure)
             client_.notify(
                 protocol::event_of_failed_acquire(key_.view(), *m.failure, now() - policy_.started));

@@ -189,6 +189,12 @@ class Network {
         for (FailoverListener* listener : link.listeners) listener->on_failover();
     }
 
+    /// Even-numbered servers fail like a dead process, which refuses connections. Odd-numbered ones fail like
+    /// a dead machine, which stays silent.
+    [[nodiscard]] static bool refuses_when_down(const Link& link, const SimulatedServer& server) {
+        return link.server_number % 2 == 0 && !server.is_silent();
+    }
+
     void close_subscriptions(const Link& link, const Fault& fault) {
         for (const auto& each : subscribers_) {
             if (each->link == &link && each->inbox != nullptr) each->inbox->take({0, fault});
@@ -258,12 +264,6 @@ class Network {
         trace_.note([&](auto& out) { out << "network   " << mishap(kind, message); });
         message.link->troubled_at = std::max(message.link->troubled_at, timeline_.now());
         return true;
-    }
-
-    /// Even-numbered servers fail like a dead process, which refuses connections. Odd-numbered ones fail like
-    /// a dead machine, which stays silent.
-    [[nodiscard]] static bool refuses_when_down(const Link& link, const SimulatedServer& server) {
-        return link.server_number % 2 == 0 && !server.is_silent();
     }
 
     /// Returns a one-way latency. Most messages on one link take about the same time.
@@ -338,9 +338,9 @@ class Network {
         link.last_reply = at;
         message->reply = std::move(reply);
         message->origin = Chance::join(message->session, server.runs());
-        timeline_.plan(at, [this, message] {
+        timeline_.plan(at, [this, message, grace = server.restart_grace()] {
             if (timeline_.now() >= message->link->cut_until)
-                settle(*message, {std::move(*message->reply), message->origin});
+                settle(*message, {std::move(*message->reply), message->origin, grace});
         });
         if (link.on_answer) std::exchange(link.on_answer, nullptr)();
     }

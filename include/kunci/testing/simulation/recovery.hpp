@@ -74,7 +74,20 @@ class Recovery {
                longest_silence(link, ttl) + few_round_trips();
     }
 
-    /// The same for the time by which the guard of a Redlock must have that key again. A quorum must confirm the lock,
+    /// Returns true if a guard of `client` must learn of the last restart of `server` within the restart grace. It needs a
+    /// heartbeat that no other fault delays. The grace is that of the promise, and not taken from the engine.
+    [[nodiscard]] bool notices_restart_in_time(std::size_t client, std::size_t server, Duration ttl) const {
+        const Network::Link& link = link_of(client, server);
+        const bool is_refused = Network::refuses_when_down(link, *link.server);
+        const Duration fault_at = std::max({link.troubled_at, link.cut_until, link.late_arrival_at,
+                                            is_refused ? Duration::zero() : link.found_down_at});
+        const Duration restarted_at = link.server->restarted_at();
+        const Duration since = std::max({restarted_at, link.machine->paused_until, timed_out_by(fault_at)});
+        const Duration noticed_by = since + longest_silence(link, ttl) + few_round_trips();
+        return in_true_time(noticed_by - restarted_at) <= std::chrono::milliseconds{1500};
+    }
+
+    /// The same as `noticed_by` for the time by which the guard of a Redlock must have that key again. A quorum must confirm the lock,
     /// and then the key is claimed.
     [[nodiscard]] Duration restored_by(std::size_t client, std::size_t server, Duration since,
                                        Duration ttl) const {
@@ -142,8 +155,7 @@ class Recovery {
     /// engine, so that a wrong one there breaks a rule.
     [[nodiscard]] Duration longest_silence(const Network::Link& link, Duration ttl) const {
         if (!link.has_heartbeat) return in_true_time(ttl / 3);
-        return in_true_time(std::max<Duration>(ttl / 30, std::chrono::seconds{1}) +
-                            protocol::HeartbeatPlan::shortest_review_pause);
+        return in_true_time(std::chrono::seconds{1} + protocol::HeartbeatPlan::shortest_review_pause);
     }
 
     [[nodiscard]] const Network::Link& link_of(std::size_t client, std::size_t server) const {

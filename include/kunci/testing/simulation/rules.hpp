@@ -56,7 +56,8 @@ namespace detail {
 /// - "failover_wait": a thread that waits for a lock that is free on the new master gets it in time.
 ///
 /// In a **wipe**, a server loses all its keys and soon grants locks again. That too excuses only what it has really
-/// lost, and adds two rules:
+/// lost, and adds three rules:
+/// - "restart": a guard that reaches its servers is told of an empty restart before a rival gets its lock.
 /// - "wipe_notice": a guard that refreshes is told in time that wipes have taken its lock.
 /// - "wipe_survival": the guard of a Redlock outlasts the wipe of a minority. See `Exposure`.
 ///
@@ -106,6 +107,7 @@ class Rules {
               valid_until_{std::move(valid_until)} {
             if (options.limit) limit_ = std::min(limit_, static_cast<double>(*options.limit));
             if (valid_until_() > clock_.now() && !rules_.is_lost_by_servers(*this)) rules_.note_tenure(*this);
+            rules_.check_forgotten_holders(*this);
             rules_.watches_.push_back(this);
         }
 
@@ -330,6 +332,33 @@ class Rules {
             wiped.noticed_by = std::max(wiped.noticed_by, noticed_by);
         }
         return wiped;
+    }
+
+    /// Checks a tenure that begins now against the guards of its lock that restarts have made their servers forget.
+    void check_forgotten_holders(const Watch& rival) {
+        if (rival.valid_until_() <= rival.clock_.now() || !is_quorum(count_keeping(rival, timeline_.now())))
+            return;
+        for (const Watch* each : watches_) {
+            const bool excludes = each->key_ == rival.key_ && std::min(each->limit_, rival.limit_) == 1;
+            if (excludes && each->valid_until_() > each->clock_.now() && must_know_of_restarts(*each))
+                breaks("restart", who(rival) + " gets " + rival.key_ + " after a restart, but " + who(*each) +
+                                      " still relies on it");
+        }
+    }
+
+    /// Whether a server has lost the key of this guard, and each has done so by a restart that it must notice in time.
+    [[nodiscard]] bool must_know_of_restarts(const Watch& watch) const {
+        bool is_forgotten = false;
+        for (std::size_t i = 0; i < servers_.size() && watch.refreshed_ttl_; ++i) {
+            const std::optional<Duration> at =
+                servers_[i].wiped_at(watch.key_, watch.token_, Duration::zero());
+            if (!at) continue;
+            if (*at != servers_[i].restarted_at() || *at < watch.since_ ||
+                !recovery_.notices_restart_in_time(watch.machine_.number, i, *watch.refreshed_ttl_))
+                return false;
+            is_forgotten = true;
+        }
+        return is_forgotten;
     }
 
     /// Such a tenure has no place in the order of fencing tokens: the lock may have been granted again meanwhile.

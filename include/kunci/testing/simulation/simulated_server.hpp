@@ -2,6 +2,7 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/connection/restart_grace.hpp>
 #include <kunci/testing/model_redis.hpp>
 #include <kunci/testing/simulation/simulated_clock.hpp>
 #include <kunci/testing/simulation/timeline.hpp>
@@ -40,12 +41,13 @@ class SimulatedServer {
     }
     /// Returns how often the server has stopped. Each stop ends its subscriptions.
     [[nodiscard]] std::size_t stops() const { return stops_; }
-    /// Starts the server again. It loses its data unless `with_data` is true.
+    /// Starts the server again. It loses its data unless `with_data` is true. Its grants count after 1.5 s.
     void start(bool with_data) {
         if (!with_data) start_anew();
         is_up_ = true;
         is_silent_ = false;
         restarted_at_ = timeline_.now();
+        grace_ends_at_ = restarted_at_ + kunci::detail::restart_grace;
     }
     /// Returns true unless the server is stopped.
     [[nodiscard]] bool is_up() const { return is_up_; }
@@ -105,6 +107,11 @@ class SimulatedServer {
     /// \private
     /// Returns the true time of the last call of `start`, or 0.
     [[nodiscard]] Duration restarted_at() const { return restarted_at_; }
+    /// \private
+    /// Returns the `Outcome::restart_grace()` of a reply that it sends now. A first master and a replica are old.
+    [[nodiscard]] Duration restart_grace() const {
+        return std::max(grace_ends_at_ - timeline_.now(), Duration::zero());
+    }
 
     /// \private
     /// Makes this a new master with the keys of `replica`. The old one lives on as `master(failovers() - 1)`.
@@ -112,6 +119,7 @@ class SimulatedServer {
         successions_.push_back({std::make_shared<SimulatedServer>(*this), replica});
         successions_.back().old->successions_.clear();
         redis_ = replica.as_replica(next_run_id());
+        grace_ends_at_ = Duration::zero();
         ++changes_;
         is_up_ = true;
         is_silent_ = false;
@@ -235,6 +243,7 @@ class SimulatedServer {
     bool is_up_ = true;
     bool is_silent_ = false;
     Duration restarted_at_{0};
+    Duration grace_ends_at_{0};
     ModelRedis redis_;
     std::vector<Succession> successions_;  // by epoch
     std::vector<Wipe> wipes_;

@@ -58,11 +58,16 @@ struct Result {
     return outcomes;
 }
 
+/// Returns `words`, or the usual cause of `code` if they are empty.
+[[nodiscard]] inline std::string_view words_or_cause(std::string_view words, Errc code) {
+    return words.empty() ? cause_of(code) : words;
+}
+
 /// Describes one node's verdict. Adds the node's address, unless the text comes from a fault, which already
 /// contains it.
 [[nodiscard]] inline std::string words_of_one(const Verdict& said, const AddressOf& address_of) {
     if (!said.in_reply && !said.detail.empty()) return said.detail.str();
-    const std::string words{said.detail.empty() ? cause_of(said.code) : said.detail.view()};
+    const std::string words{words_or_cause(said.detail.view(), said.code)};
     const std::string address = address_of(said.node);
     return address.empty() ? words : "redis at " + address + ": " + words;
 }
@@ -121,13 +126,20 @@ inline constexpr std::string_view words_of_fork = "this process was forked, and 
                     .detail = words_of(verdict, address_of),
                     .code_word = verdict.code_word.str(),
                     .nodes = outcomes_of(verdict, address_of)};
-    failure.what = words_of_failure(doing, key, failure.detail.empty() ? cause_of(code) : failure.detail);
+    failure.what = words_of_failure(doing, key, words_or_cause(failure.detail, code));
     return failure;
 }
 
 /// The failure of an acquire on servers that cannot form a quorum, whatever they reply.
 [[nodiscard]] inline Failure failure_of_no_quorum(std::string_view key, const std::string& why) {
     return {.code = Errc::misconfigured, .what = words_of_failure("acquire", key, why), .detail = why};
+}
+
+/// The failure of an acquire that has waited for one restart grace after another.
+[[nodiscard]] inline Failure failure_of_restarts(std::string_view key) {
+    const std::string detail =
+        "the server keeps restarting, and grants a lock only once it has been up for 1.5 s";
+    return {.code = Errc::too_young, .what = words_of_failure("acquire", key, detail), .detail = detail};
 }
 
 /// The failure of an acquire whose wait has ended before `Admission` let it begin.

@@ -88,6 +88,8 @@ struct LeaseNode {
     ReleaseBackoff pace;
     bool had_it_last = false;  ///< The node certainly held our token when the release began.
     HandOver hand_over = HandOver::possible;
+    /// By its last reply. See `Outcome::restart_grace`.
+    TimePoint grace_ends_at = TimePoint::min();
     // Only a Redlock needs the rest.
     LateReplies late_replies;
     bool has_refused = false;  ///< It has refused an acquire with this token. See `hand_over_of`.

@@ -107,8 +107,12 @@ class QuorumVote final : public Vote {
         was_vetoed_ = has_veto(nodes, terms);
         if (contended || was_vetoed_) state = LeaseTry::refused;
         if (state == LeaseTry::pending) return state;
-        if (waits_for_stragglers(nodes, worth_of_stragglers(nodes, terms, state, contended), now))
-            return LeaseTry::pending;
+        const bool needs_young_server = phase == LeasePhase::acquiring && state == LeaseTry::granted &&
+                                        now < end_of_restart_grace(nodes, quorum_);
+        const Stragglers::Worth worth = needs_young_server
+                                            ? Stragglers::Worth::older_servers
+                                            : worth_of_stragglers(nodes, terms, state, contended);
+        if (waits_for_stragglers(nodes, worth, now)) return LeaseTry::pending;
         stragglers_.note_end(contended);
         stragglers_.forget();
         first_contact_ = false;  // only the first try waits to identify the servers

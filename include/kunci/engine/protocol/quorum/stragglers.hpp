@@ -18,13 +18,14 @@ class Stragglers {
 
     /// What the missing replies are useful for.
     enum class Worth {
-        nothing,      ///< They are just as useful when they come later.
-        identities,   ///< This is the first contact, and two nodes may be the same server.
-        cleaning_up,  ///< A node that replies in time needs no cleanup in the background.
-        refusals,     ///< The same, for a caller that is in no hurry.
-        votes,        ///< The other nodes disagree, so these replies may decide the vote.
-        veto,         ///< A try has its quorum, but the node of the queue may know of a waiter.
-        reasons,      ///< Nodes have failed or lost the key, and the result depends on each node's reply.
+        nothing,        ///< They are just as useful when they come later.
+        identities,     ///< This is the first contact, and two nodes may be the same server.
+        cleaning_up,    ///< A node that replies in time needs no cleanup in the background.
+        refusals,       ///< The same, for a caller that is in no hurry.
+        votes,          ///< The other nodes disagree, so these replies may decide the vote.
+        veto,           ///< A try has its quorum, but the node of the queue may know of a waiter.
+        older_servers,  ///< A try has its quorum, but only with a server that has just started.
+        reasons,        ///< Nodes have failed or lost the key, and the result depends on each node's reply.
     };
 
     /// Resets the wait for the next operation.
@@ -82,6 +83,7 @@ class Stragglers {
             case Worth::votes:
                 return least_wait_for_votes * (1 << doublings_);
             case Worth::veto:
+            case Worth::older_servers:
                 return std::min(wait_for_veto, ttl_ / 10);
             case Worth::reasons:
                 return wait_for_reasons;

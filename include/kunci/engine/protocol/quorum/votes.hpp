@@ -59,6 +59,21 @@ inline constexpr std::size_t most_nodes = NodeSet::capacity - 1;
     return *nth;
 }
 
+/// When a quorum of the nodes that certainly hold our token is past its restart grace. So a Redlock does not wait for a
+/// young server that it can do without. `TimePoint::min()` without such a quorum.
+[[nodiscard]] inline TimePoint end_of_restart_grace(const LeaseNodes& nodes, std::size_t quorum) {
+    KUNCI_ASSERT(nodes.size() <= most_nodes);
+    std::array<TimePoint, most_nodes> instants;
+    auto end = instants.begin();
+    for (const LeaseNode& node : nodes) {
+        if (node.key.certain_until() != TimePoint::min()) *end++ = node.grace_ends_at;
+    }
+    const auto nth = instants.begin() + static_cast<std::ptrdiff_t>(quorum - 1);
+    if (nth >= end) return TimePoint::min();
+    std::nth_element(instants.begin(), nth, end);
+    return *nth;
+}
+
 /// Replaces the verdict on `node`, whose yes must not count. That must happen also without memory for `detail`.
 inline void annul_vote(LeaseNode& node, Verdict::Answer answer, Errc code, const char* detail) {
     Verdict verdict{.answer = answer, .code = code, .node = node.exchange.verdict().node, .in_reply = true};

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/connection/restart_grace.hpp>
 #include <kunci/detail/jitter.hpp>
 #include <kunci/engine/protocol/acquire/gaps/gap_rules.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
@@ -19,6 +20,10 @@ namespace kunci::detail::protocol::wait {
 inline constexpr Duration moment = std::chrono::milliseconds{50};
 /// The longest pause after a failure, which does not show when the lock becomes free.
 inline constexpr Duration longest_rest = std::chrono::seconds{1};
+
+/// By how much restarts may put off a call whose wait has a limit. One restart can do so twice, because a server tells its
+/// age in whole seconds. Only a server that keeps crashing needs more.
+inline constexpr Duration longest_delay_by_restarts = 4 * restart_grace;
 
 /// The longest pause after so many unknown errors in a row. A provider may count the requests that it refuses.
 [[nodiscard]] inline Duration rest_after_unknown_errors(std::size_t count) {
