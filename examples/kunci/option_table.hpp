@@ -158,8 +158,9 @@ template <typename Number>
          "Warn if another process has held the lock longer than this "
          "[default: 1d, or 10 times the usual run time]"},
         {"run", "--grace", as_time(run.grace),
-         "If the lock cannot be refreshed, send SIGTERM to the command this long before the lease ends "
-         "[default: a quarter of the TTL; a sixth with --no-heartbeat or a TTL under 4s]"},
+         "If the lock cannot be refreshed, send SIGTERM to the command this long before the lease ends; "
+         "with --no-heartbeat or a TTL under 4s, the default is a sixth of the TTL [default: a quarter of "
+         "the TTL]"},
         {"run", "--no-fencing", as_flag(run.lock.fencing, false),
          "Do not request a fencing token; the command gets no $KUNCI_FENCING_TOKEN"},
         {"run", "--fencing-retention", as_time(client.fencing_retention),
@@ -196,7 +197,7 @@ template <typename Number>
         {"break", "--all", as_flag(selection.everything), "Break every lock"},
         {"break", "--notice", Value{"TIME", set_notice},
          "How long a broken lock stays taken, so that a live holder can notice; \"lease\" waits until its "
-         "lease has ended [default: 12s, which is enough for the default TTL]"},
+         "lease has ended; the default is enough for the default TTL [default: 12s]"},
         {"break", "--dry-run", as_flag(settings.breaking.dry_run), "Only show what would be broken"},
         {"break", "--yes", as_flag(settings.breaking.yes), "Do not ask for confirmation", "-y"},
         {"break", "--json", as_flag(settings.breaking.json), json_help},
