@@ -144,8 +144,8 @@ TEST_F(Features, redlock_works_with_one_of_three_servers_dead) {
 
 TEST_F(Features, a_lock_is_granted_while_the_client_asks_for_the_age_of_the_server) {
     const RestartGrace on;
-    Locks locks = client(server.url());
-    lock_refresh_and_release(locks, false);
+    Locks careful = client(server.url());
+    lock_refresh_and_release(careful, false);
 }
 
 TEST_F(Features, min_uptime_keeps_a_young_server_out_until_it_is_old_enough) {

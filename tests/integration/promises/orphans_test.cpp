@@ -43,7 +43,7 @@ class Orphans : public ::testing::TestWithParam<Setting> {
     void expect_no_key_after(const std::function<void(Client&)>& program) {
         const bool has_run = holds_in_child([&]() -> bool {
             const std::unique_ptr<Runtime> runtime = new_runtime();
-            Client locks = runtime->client({url_of(port_)}, {.operation_timeout = 150ms});
+            Client locks = runtime->client({url_of(port_)}, {}, {.operation_timeout = 150ms});
             connect_slowly(locks);
             program(locks);
             ::_exit(poll_until([&] { return most_unread_at(port_) >= 2 * key_.size(); }, 2s) ? 0 : 1);
@@ -141,7 +141,7 @@ TEST_P(Orphans, none_of_a_release_that_follows_an_unanswered_refresh_before_the_
 TEST_P(Orphans, none_of_a_last_release_that_a_stalled_server_reads_after_the_client_has_ended) {
     const std::unique_ptr<Runtime> runtime = new_runtime();
     {
-        Client locks = runtime->client({url_of(port_)}, {.operation_timeout = 150ms});
+        Client locks = runtime->client({url_of(port_)}, {}, {.operation_timeout = 150ms});
         take_and_release(locks);
         LockToken token = locks.acquire(key_, {.ttl = 1h, .wait_timeout = 10s});
         server_.pause();
@@ -160,7 +160,7 @@ TEST_P(Orphans, none_of_an_acquire_that_is_given_up_in_a_partition_before_the_cl
     const Relay link{port_, GetParam().is_tls};
     const std::unique_ptr<Runtime> runtime = new_runtime();
     {
-        Client locks = runtime->client({url_of(link.port())}, {.operation_timeout = 150ms});
+        Client locks = runtime->client({url_of(link.port())}, {}, {.operation_timeout = 150ms});
         take_and_release(locks);
         cut_off(link.port());
         std::error_code error;

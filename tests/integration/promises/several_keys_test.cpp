@@ -391,7 +391,7 @@ TEST_P(SeveralKeys, succeed_though_the_wait_ends_during_a_try) {
 TEST(SeveralKeysInACluster, may_be_on_different_masters_within_a_batch) {
     const Cluster cluster;
     for (const auto& runtime : {blocking_runtime(false), asio_runtime(), callback_runtime()}) {
-        Client locks = runtime->client({cluster.url()}, unhurried);
+        Client locks = runtime->client({cluster.url()}, {}, unhurried);
         Guard all = locks.lock_all(many_keys(300), {.wait_timeout = 10s, .fencing = true});
         EXPECT_TRUE(all.fencing_token("k1299"));
         EXPECT_TRUE(all.release());
@@ -403,7 +403,7 @@ TEST(SeveralKeysInACluster, may_be_on_different_masters) {
     const Cluster cluster;
     const std::vector<std::string> keys{cluster.key_of_first(), cluster.key_of_second()};
     for (const auto& runtime : {blocking_runtime(false), asio_runtime(), callback_runtime()}) {
-        Client locks = runtime->client({cluster.url()}, unhurried);
+        Client locks = runtime->client({cluster.url()}, {}, unhurried);
         Guard both = locks.lock_all(keys, {.wait_timeout = 10s, .fencing = true});
         EXPECT_EQ(cluster.first().cli({"EXISTS", "lock:" + keys[0]}), "1");
         EXPECT_EQ(cluster.second().cli({"EXISTS", "lock:" + keys[1]}), "1");

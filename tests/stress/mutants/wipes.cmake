@@ -19,7 +19,8 @@ mutant(no_restart_grace "a grant waits for the holder that a restart has forgott
 change(engine/protocol/lease.hpp "return end_of_restart_grace(nodes_, terms_.quorum());"
     "if (MUTANT) return TimePoint::min(); ORIGINAL")
 
-mutant(shortcut_without_grace "a plain SET waits for it too" ORACLE restart WITHIN 100 WORLD --restarts)
+mutant(shortcut_without_grace "a plain SET waits for it too" ORACLE restart WITHIN 100 DRIVER blocking
+    WORLD --restarts)
 change(engine/protocol/shortcuts.hpp "outcome.restart_grace() == Duration::zero()" "(MUTANT || ORIGINAL)")
 
 mutant(no_early_claim "a guard soon claims the skipped servers" ${lost} WITHIN 300)

@@ -53,6 +53,16 @@ class Recovery {
         return last;
     }
 
+    /// Returns by how much a restart grace may put off a wait that has begun at `since`.
+    [[nodiscard]] Duration grace_of_wait(std::size_t client, Duration since) const {
+        for (std::size_t server = 0; server < world_.servers; ++server) {
+            const Duration restarted_at = link_of(client, server).server->restarted_at();
+            if (restarted_at > Duration::zero() && since < restarted_at + restart_grace)
+                return in_true_time(restart_grace);
+        }
+        return Duration::zero();
+    }
+
     /// Returns how long before its end a wait may stop polling. A waiter expects a poll to take twice as long
     /// as its last one, and sends none that would end too late.
     [[nodiscard]] Duration longest_rest_of_wait() const {
@@ -75,7 +85,7 @@ class Recovery {
     }
 
     /// Returns true if a guard of `client` must learn of the last restart of `server` within the restart grace. It needs a
-    /// heartbeat that no other fault delays. The grace is that of the promise, and not taken from the engine.
+    /// heartbeat that no other fault delays.
     [[nodiscard]] bool notices_restart_in_time(std::size_t client, std::size_t server, Duration ttl) const {
         const Network::Link& link = link_of(client, server);
         const bool is_refused = Network::refuses_when_down(link, *link.server);
@@ -84,7 +94,7 @@ class Recovery {
         const Duration restarted_at = link.server->restarted_at();
         const Duration since = std::max({restarted_at, link.machine->paused_until, timed_out_by(fault_at)});
         const Duration noticed_by = since + longest_silence(link, ttl) + few_round_trips();
-        return in_true_time(noticed_by - restarted_at) <= std::chrono::milliseconds{1500};
+        return in_true_time(noticed_by - restarted_at) <= restart_grace;
     }
 
     /// The same as `noticed_by` for the time by which the guard of a Redlock must have that key again. A quorum must confirm the lock,
@@ -132,6 +142,8 @@ class Recovery {
 
   private:
     static constexpr Duration first_claim_pause = protocol::RefreshPlan::first_claim_pause;
+    /// That of the promise, and not taken from the engine, so that a wrong one there breaks a rule.
+    static constexpr Duration restart_grace = std::chrono::milliseconds{1500};
 
     /// The old master's last reply, the script's digest, its text, and a Redlock's check of the server.
     static constexpr int round_trips = 4;

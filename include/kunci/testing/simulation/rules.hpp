@@ -394,7 +394,7 @@ class Rules {
         if (!wait.free_since_) wait.free_since_ = timeline_.now();
         const Duration answered_by = recovery_.answered_by(wait.client_, *wait.free_since_, wait.ttl_);
         const Duration now = std::min(timeline_.now(), wait.ends_at_ - recovery_.longest_rest_of_wait());
-        if (now - wait.longest_pause_ > answered_by)
+        if (now - wait.longest_pause_ - recovery_.grace_of_wait(wait.client_, wait.since_) > answered_by)
             breaks("failover_wait",
                    "client " + std::to_string(wait.client_) + " waits for a lock that is free");
     }
