@@ -55,6 +55,16 @@ TEST_F(Credentials, are_asked_for_once_for_each_connection) {
     EXPECT_EQ(calls_, 2);
 }
 
+TEST_F(Credentials, that_are_empty_fail_the_login_and_are_asked_for_again) {
+    const RedisServer server{{"--requirepass", "secret"}};
+    const auto password = [this] { return RedisCredentials{.password = calls_++ == 0 ? "" : "secret"}; };
+    HiredisConnection connection{server.url(), {.credentials = password}};
+    const Outcome first = run(connection, {"GET", "k"});
+    ASSERT_TRUE(is_not_sent(first, Errc::password_required)) << text(first);
+    EXPECT_TRUE(first.fault().login_may_change);
+    EXPECT_TRUE(poll_until([&] { return text(run(connection, {"PING"})) == "PONG"; }, patience));
+}
+
 TEST_F(Credentials, keep_a_lock_when_the_connection_is_cut_after_the_password_has_changed) {
     DistributedLock locks{HiredisConnection{server_.url(), asking()}, unhurried};
     const auto token = locks.try_acquire("job", {.ttl = 60s});

@@ -96,7 +96,8 @@ class Login {
         if (options.acknowledged_by != 0) add_step(trying_wait, Command{"WAIT"}.add(0).add(1));
         // With TLS 1.3, only a reply shows that the server has accepted the client's certificate. With renewal, a
         // new session must not replace a working one before a reply: the server may have reached its limit of clients.
-        const bool needs_reply = url.tls || options.max_connection_age != TimeSpan{};
+        // If `credentials` gives no password, the login must meet the NOAUTH, so that the next attempt asks again.
+        const bool needs_reply = url.tls || options.max_connection_age != TimeSpan{} || options.credentials;
         if (needs_reply && steps_.empty()) add_step("PING", Command{"PING"});
     }
 
