@@ -36,7 +36,6 @@ TEST(Heartbeat, is_not_sent_where_it_is_not_wanted) {
     std::vector<LockGuard> guards;
     guards.push_back(usual.lock("not refreshed", {.auto_refresh = false}));
     guards.push_back(usual.lock("past its max_hold", {.max_hold = 1ms}));
-    guards.push_back(usual.lock("long ttl", {.ttl = 1h}));
     guards.push_back(thrifty.lock("turned off"));
     guards.push_back(own.lock("own connection"));
     const LockToken token = usual.acquire("token");

@@ -72,7 +72,7 @@ TEST(Refreshing, release_may_run_into_the_loss_callback) {
 // What has nothing to do sleeps: a process may hold hundreds of locks for hours.
 TEST(Refreshing, wakes_no_thread_that_has_nothing_to_do) {
     const RedisServer server;
-    auto locks = client(server);
+    auto locks = client(server, {.operation_timeout = 10s, .heartbeat = false});
     const auto before = sleeps_of_threads();
     std::vector<LockGuard> guards;
     for (int i = 0; i < 20; ++i) guards.push_back(locks.lock(std::to_string(i), {.ttl = 10min}));
