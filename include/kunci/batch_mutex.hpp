@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/clock.hpp>
+#include <kunci/connection/restart_grace.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/intrusive_list.hpp>
 #include <kunci/detail/printable.hpp>
@@ -145,7 +146,8 @@ class BatchMutex {
             : mutex{of},
               thread{caller},
               longest_sleep{std::max(wait.value() / 100, of.options_.retry_interval.value())},
-              deadline{saturating_add(of.clock_.now(), wait)},
+              began_at{of.clock_.now()},
+              planned_end{saturating_add(began_at, wait)},
               lock{of.mutex_},
               ticket{++of.last_ticket_} {
             mutex.waiters_.push_back(*this);
@@ -159,9 +161,14 @@ class BatchMutex {
             ended = mutex.move_on();
         }
 
+        /// It moves while a restart grace holds up the thread that acquires for all.
+        [[nodiscard]] TimePoint deadline() const {
+            return detail::end_of_wait(began_at, planned_end, mutex.locks_.put_off_until());
+        }
+
         void sleep() {
             lock.unlock();
-            thread.sleep_until(std::min(deadline, saturating_add(mutex.clock_.now(), longest_sleep)));
+            thread.sleep_until(std::min(deadline(), saturating_add(mutex.clock_.now(), longest_sleep)));
             lock.lock();
         }
 
@@ -177,7 +184,8 @@ class BatchMutex {
         // the threads ahead have had any time to unlock.
         const Duration longest_sleep;
         Tenure ended;  // declared before `lock`, so that it ends later
-        const TimePoint deadline;
+        const TimePoint began_at;
+        const TimePoint planned_end;
         std::unique_lock<std::mutex> lock;
         const std::uint64_t ticket;
     };
@@ -218,7 +226,7 @@ class BatchMutex {
             } else if (&me == next_to_enter()) {
                 enter_batch();
                 return WaitEnd::entered;
-            } else if (clock_.now() >= me.deadline) {
+            } else if (clock_.now() >= me.deadline()) {
                 return WaitEnd::timed_out;
             } else if (&me != next_to_acquire()) {
                 me.sleep();
@@ -255,7 +263,7 @@ class BatchMutex {
             return nullptr;
         Waiter* chosen = &waiters_.back();
         waiters_.for_each([&](Waiter& each) {
-            if (!is_member(each) && each.deadline > chosen->deadline) chosen = &each;
+            if (!is_member(each) && each.planned_end > chosen->planned_end) chosen = &each;
         });
         return chosen;
     }
@@ -268,11 +276,11 @@ class BatchMutex {
 
     /// Waits in the client, and makes all waiters a batch. Returns false if the lock has stayed busy.
     [[nodiscard]] bool acquire_for_all(Waiter& me, IfHeld if_held) {
-        const bool has_limit = me.deadline != TimePoint::max();
+        const bool has_limit = me.deadline() != TimePoint::max();
         acquirer_ = &me;
         me.lock.unlock();
         Tenure granted =
-            acquire(has_limit ? saturating_until(clock_.now(), me.deadline) : Duration::max(), if_held);
+            acquire(has_limit ? saturating_until(clock_.now(), me.deadline()) : Duration::max(), if_held);
         me.lock.lock();
         acquirer_ = nullptr;
         if (!granted) return false;

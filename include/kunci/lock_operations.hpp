@@ -396,6 +396,8 @@ class LockOperations {
         return guard_of(engine_->lock_if_free(key, options, if_held));
     }
 
+    [[nodiscard]] TimePoint put_off_until() const { return engine_->put_off_until(); }
+
     [[nodiscard]] MaybeGuard<MultiLockGuard> guard_all(const std::vector<std::string>& keys,
                                                        const LockOptions& options, IfHeld if_held,
                                                        std::error_code* error) {

@@ -1,5 +1,6 @@
 // How a connection learns the age of its server, for the restart grace and for HiredisOptions::min_uptime.
 
+#include <kunci/batch_mutex.hpp>
 #include <kunci/hiredis.hpp>
 
 #include "support/cluster.hpp"
@@ -13,6 +14,8 @@
 
 #include <array>
 #include <chrono>
+#include <future>
+#include <mutex>
 #include <string>
 #include <system_error>
 #include <vector>
@@ -76,16 +79,34 @@ TEST(ServerAge, does_not_matter_for_a_user_or_a_server_without_info) {
     }
 }
 
-TEST(ServerAge, is_that_of_the_master_of_the_key_in_a_cluster) {
+TEST(ServerAge, keeps_a_rival_out_until_a_restarted_master_of_a_cluster_has_told_its_holder) {
+    const Cluster cluster{{.masters = 2, .arguments = {"--cluster-require-full-coverage", "no"}}};
+    Locks holder = client(cluster.url());
+    const LockGuard guard = holder.lock(cluster.key_of_first(), {.ttl = 5min, .wait_timeout = 20s});
+    const TimePoint before = SteadyClock::now();
+    cluster.first().kill();
+    cluster.first().restart();
     const RestartGrace on;
-    const Cluster cluster{{.masters = 2}};
-    HiredisConnection connection{cluster.url()};
-    for (const std::string& name : {cluster.key_of_first(), cluster.key_of_second()}) {
-        const RedisServer& master = cluster.master_of("lock:" + name);
-        EXPECT_EQ(master.executed("eval"), 0U);
-        EXPECT_EQ(text(acquire(connection, "lock:" + name)), "OK");
-        EXPECT_EQ(master.executed("eval"), 1U);
+    Locks rival = client(cluster.url());
+    const LockGuard next = rival.lock(cluster.key_of_first(), {.wait_timeout = 20s});
+    EXPECT_FALSE(guard.held()) << repeat_if_stalled(200ms);
+    EXPECT_GE(SteadyClock::now() - before, 2s + 1500ms) << "the master refuses all keys for 2 s";
+}
+
+TEST(ServerAge, makes_no_thread_of_a_batch_mutex_fail) {
+    const RestartGrace on;
+    const RedisServer server;
+    Locks locks = client(server.url());
+    BatchMutex mutex{locks, "k"};
+    std::vector<std::future<bool>> threads;
+    for (int i = 0; i < 6; ++i) {
+        threads.push_back(std::async(std::launch::async, [&] {
+            const std::unique_lock lock{mutex, 700ms};
+            let_pass(10ms);  // so that single tries would meet
+            return lock.owns_lock();
+        }));
     }
+    for (auto& each : threads) EXPECT_TRUE(each.get()) << repeat_if_stalled(200ms);
 }
 
 TEST(ServerAge, has_a_switch_that_takes_only_on_and_off) {

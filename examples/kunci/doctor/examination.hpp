@@ -142,7 +142,9 @@ class Examination {
     [[nodiscard]] std::optional<Info> ask_for_info() {
         const Reply reply = examined_.ask({"INFO"});
         if (!reply.is(Reply::Kind::error)) return Info{reply.text()};
-        const std::string unchecked = ": version, role, eviction and persistence are not checked";
+        const std::string unchecked =
+            ": a restart can give a lock two holders; version, role, eviction and persistence are not "
+            "checked";
         if (is_error(reply, "NOPERM")) {
             add(Finding{Grade::warn, "info", "forbidden" + unchecked, grant(examined_.url().user, " +info")});
         } else {

@@ -64,6 +64,7 @@ class HeldLocks {
             if (walk.batch().empty() && !acquire_alone(engine, walk, if_held, error)) return false;
             granted = walk.batch().empty() ? 1 : engine.try_batch(walk, options, tenures_);
             set_loss_lines(tenures().subspan(walk.taken()), LossLine::never);  // the walk deals with a loss
+            walk.note_put_off(engine.put_off_until());
         }
         for (const auto& each : tenures_) each->stop_at_loss(lost_);
         set_loss_lines(tenures_, LossLine::at_once);

@@ -51,6 +51,14 @@ TEST_P(YoungServer, makes_calls_late_but_fails_none) {
     start([&] { return locks.try_acquire("a token", {.fencing = true}).has_value(); });
     for (Client* each : {&locks, &locks, &other})
         start([each] { return each->try_lock("contended", {.wait_timeout = 1s}).has_value(); });
+    for (const char* first : {"a", "b", "c"}) {
+        start([&other, first] {
+            const std::optional<Guard> guard =
+                other.try_lock_all({first, "shared by all"}, {.wait_timeout = 1s});
+            let_pass(20ms);  // so that single tries would meet
+            return guard.has_value();
+        });
+    }
     for (auto& each : calls) EXPECT_TRUE(each.get()) << repeat_if_stalled(300ms);
     ASSERT_TRUE(observer_.await(Kind::acquired, 4));
     EXPECT_EQ(observer_.count(Kind::acquired), 4U) << "the grants that were given back are no events";
@@ -91,8 +99,12 @@ TEST_P(RollingRestart, delays_a_lock_only_if_its_quorum_needs_the_young_server) 
     Client locks = careful_client();
     for (std::size_t i = 0; i < 10; ++i) EXPECT_TRUE(locks.try_lock(numbered(i)).has_value());
     EXPECT_LT(SteadyClock::now() - before, 700ms + slack);
-    servers_[1].server.kill();
+    // An old server that refuses for a moment makes the quorum need the young one only for as long.
+    servers_[1].server.command({"SET", "lock:k", "not yet released", "PX", "50"});
     EXPECT_TRUE(locks.try_lock("k").has_value());
+    EXPECT_LT(SteadyClock::now() - before, 900ms + slack);
+    servers_[1].server.kill();
+    EXPECT_TRUE(locks.try_lock("last").has_value());
     EXPECT_GE(SteadyClock::now() - before, grace);
 }
 

@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 
 namespace kunci::detail::redis::server_age_test {
 
@@ -109,12 +110,29 @@ TEST_F(ServerAgeTest, asks_again_when_a_proxy_has_missed_its_server) {
     EXPECT_EQ(hear_grant(), 1500ms);
 }
 
-TEST_F(ServerAgeTest, counts_the_grace_from_when_the_server_was_last_seen_loading) {
+TEST_F(ServerAgeTest, counts_the_grace_from_the_first_reply_after_the_server_was_seen_loading) {
     hear(Reply::error("LOADING Redis is loading the dataset in memory"));
-    now_ += 100ms;
+    now_ += 5s;
     ASSERT_TRUE(asks());
-    hear_uptime(60);
+    hear_uptime(600);
+    now_ += 100ms;
     EXPECT_EQ(hear_grant(), 1400ms);
+}
+
+TEST_F(ServerAgeTest, counts_the_grace_from_the_end_of_an_outage_if_the_server_is_new) {
+    for (const auto& [uptime, grace] : {std::pair{10, 1400ms}, {62, 0ms}}) {
+        age_ = {{.has_restart_grace = true}, std::nullopt, now_ - 100ms};
+        ASSERT_TRUE(asks());
+        hear_uptime(uptime);
+        EXPECT_EQ(hear_grant(), grace);
+    }
+}
+
+TEST_F(ServerAgeTest, counts_the_grace_of_a_cluster_from_when_its_master_serves_keys) {
+    age_ = {{.has_restart_grace = true, .is_cluster = true}, std::nullopt};
+    ASSERT_TRUE(asks());
+    hear_uptime(4);
+    EXPECT_EQ(hear_grant(), 600ms);
 }
 
 TEST_F(ServerAgeTest, lets_only_refreshes_and_releases_pass_before_min_uptime) {

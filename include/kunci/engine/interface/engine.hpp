@@ -160,6 +160,8 @@ class Engine {
     virtual void validate(std::string_view key, const LockOptions& options) const = 0;
     [[nodiscard]] virtual std::string_view key_prefix() const = 0;
     [[nodiscard]] virtual Duration operation_timeout() const = 0;
+    /// See `end_of_wait`.
+    [[nodiscard]] virtual TimePoint put_off_until() const { return TimePoint::min(); }
     [[nodiscard]] virtual Clock& clock() const = 0;
     virtual void await_callbacks() = 0;
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/connection/restart_grace.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/errc.hpp>
@@ -81,7 +82,8 @@ class KeyWalk {
     KeyWalk(const SortedKeys& keys, LockOptions options, TimePoint now, Duration timeout = {})
         : keys_{keys},
           options_{std::move(options)},
-          ends_at_{saturating_add(now, std::max(options_.wait_timeout.value(), Duration::zero()))},
+          began_at_{now},
+          planned_end_{saturating_add(now, std::max(options_.wait_timeout.value(), Duration::zero()))},
           timeout_{timeout},
           step_began_{now} {}
 
@@ -104,6 +106,9 @@ class KeyWalk {
         return error && error != Errc::lock_held && error != Errc::cancelled && began < ends_at_ &&
                ends_at_ <= now && now - began < timeout_;
     }
+
+    /// Call before `after_grant`. See `end_of_wait`.
+    void note_put_off(TimePoint until) { ends_at_ = end_of_wait(began_at_, planned_end_, until); }
 
     /// `granted`: how many keys in a row, from `key()` on. `is_held(index)` says whether an acquired key is still held.
     /// It is asked only after the last grant.
@@ -137,7 +142,9 @@ class KeyWalk {
 
     const SortedKeys& keys_;
     const LockOptions options_;
-    const TimePoint ends_at_;
+    const TimePoint began_at_;
+    const TimePoint planned_end_;
+    TimePoint ends_at_ = planned_end_;
     const Duration timeout_;
     TimePoint step_began_;
     std::size_t size_ = 1;  // the first key goes alone, so that it decides between callers with the same keys

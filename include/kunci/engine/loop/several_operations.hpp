@@ -119,6 +119,7 @@ class AcquireAllOperation final : public Operation {
         const auto is_held = [this](std::size_t index) {
             return keepers_->tenures[index]->remaining() > Duration::zero();
         };
+        walk_.note_put_off(client_.state.put_off_until());
         const KeyWalk::Step step = walk_.after_grant(client_.clock.now(), is_held, granted);
         if (step == KeyWalk::Step::fail)
             return fail(make_error_code(Errc::lease_lost), std::make_exception_ptr(walk_.loss()));

@@ -184,7 +184,8 @@ class Acquire final : protocol::Caller::Owner {
             end_wait(m);
             if (m.caller.state() == State::granted && m.why_no_quorum.empty()) {
                 if (!has_caller_ || now() >= m.lease.grace_ends_at()) return std::nullopt;
-                if (may_begin_anew(m)) return begin_anew(m.lease.grace_ends_at());
+                if (delay_by_restarts(m) < protocol::wait::longest_delay_by_restarts(policy_))
+                    return begin_anew(m);
             }
         }
         return has_caller_ ? explain(m) : std::nullopt;
@@ -364,21 +365,23 @@ class Acquire final : protocol::Caller::Owner {
         m.follower.reset();
     }
 
-    [[nodiscard]] bool may_begin_anew(const Machines& m) const {
-        const Duration delay = m.caller.retry_policy().started - policy_.started;
-        return policy_.is_unlimited() || delay < protocol::wait::longest_delay_by_restarts;
+    [[nodiscard]] Duration delay_by_restarts(const Machines& m) const {
+        return m.caller.retry_policy().started - policy_.started;
     }
 
-    /// Gives the grant back, and returns `at`. To keep the key would use up its lease, would make rivals fail whose wait ends
-    /// meanwhile, and would keep the forgotten holder of a Redlock from restoring its own.
-    [[nodiscard, gnu::cold]] TimePoint begin_anew(TimePoint at) {
-        protocol::RetryPolicy policy = machines_->caller.retry_policy();
+    /// Gives the grant back, replaces `m`, and returns when to go on. To keep the key would use up its lease, would make
+    /// rivals fail whose wait ends meanwhile, and would keep the forgotten holder of a Redlock from restoring its own.
+    [[nodiscard, gnu::cold]] TimePoint begin_anew(const Machines& m) {
+        const TimePoint at = protocol::wait::after_restart_grace(
+            m.lease.grace_ends_at(), delay_by_restarts(m), !m.lease.refusing_nodes().empty(), now());
+        protocol::RetryPolicy policy = m.caller.retry_policy();
         policy.started += saturating_until(now(), at);  // so the delay does not count against the wait
-        terms_.unprobed = machines_->lease.unprobed();
+        client_.state.note_put_off(at);
+        terms_.unprobed = m.lease.unprobed();
         auto next = std::make_unique<Machines>(*this, protocol::Caller::History{.owed_on = NodeSet::all()},
                                                new_token().view(), policy);
         next->begins_at = at;
-        next->has_told_of_waiting = machines_->has_told_of_waiting;
+        next->has_told_of_waiting = m.has_told_of_waiting;
         give_back(std::exchange(machines_, std::move(next))->lease);
         return at;
     }
@@ -387,7 +390,7 @@ class Acquire final : protocol::Caller::Owner {
     [[nodiscard]] std::optional<TimePoint> await_restart_grace(Machines& m) {
         if (!m.begins_at || is_cancelled() || pump_.stop_requested()) return std::nullopt;
         if (now() < *m.begins_at) return m.begins_at;
-        // All calls of the last 1.5 s are due at once, so an event loop lets them go on as it has room.
+        // The calls of the last 1.5 s are due nearly at once, so an event loop lets them go on as it has room.
         const TimePoint latest = saturating_add(*m.begins_at, client_.background_timeout());
         if (now() < latest && !pump_.may_poll(true)) return latest;
         m.begins_at.reset();

@@ -150,6 +150,12 @@ class ClientState {
             note_step_estimate(estimate);
     }
 
+    /// When the last acquire begins anew that a restart grace has put off. See `end_of_wait`.
+    [[nodiscard]] TimePoint put_off_until() const { return put_off_until_.load(std::memory_order_relaxed); }
+    void note_put_off(TimePoint until) {
+        if (until > put_off_until()) put_off_until_.store(until, std::memory_order_relaxed);
+    }
+
     /// Call before `learn_from`, if the wait has had a position in the queue. See `LeaseTerms::lacks_messages`.
     void note_position_in_queue() {
         if (lacks_messages_) hand_off_.store(true, std::memory_order_relaxed);
@@ -309,6 +315,8 @@ class ClientState {
     // Relaxed: it guards no other data.
     std::atomic<bool> has_worked_{false};
     std::atomic<Duration> step_estimate_{Duration::zero()};
+    // Relaxed: if threads overwrite each other, a wait ends a little sooner.
+    std::atomic<TimePoint> put_off_until_{TimePoint::min()};
     // Relaxed: it is an estimate. An old one can cost a second round trip for a fencing token.
     std::atomic<Duration> time_of_day_;
 };

@@ -40,6 +40,9 @@ class Outage {
     /// The earliest time for the next attempt to connect.
     [[nodiscard]] TimePoint retry_at() const noexcept { return backoff_.retry_at(); }
 
+    /// Whether an attempt has failed since the server last replied on a new session.
+    [[nodiscard]] bool lasts() const noexcept { return last_.delivery == Fault::Delivery::not_sent; }
+
     /// Returns the last attempt's fault if a call should fail without waiting for the next attempt, and null
     /// otherwise. During the backoff, a call fails if its deadline comes first or if `wrong_server()` is set.
     [[nodiscard]] const Fault* answer(TimePoint now, Deadline deadline) const noexcept {
@@ -335,7 +338,8 @@ class Sessions {
 
     void open(std::unique_ptr<Session> session, TimePoint now) {
         const Duration connecting = now - route_.connector().began_at();
-        const ServerAge age{age_terms_, session->server_started_by};
+        const ServerAge age{age_terms_, session->server_started_by,
+                            outage_.lasts() ? std::optional{now} : std::nullopt};
         pipelines_.push_back(std::make_unique<Pipeline>(std::move(session), now, connecting, age));
         current_ = pipelines_.back().get();
         current_->number = ++opened_;

@@ -17,6 +17,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 namespace kunci::detail::redis {
 
@@ -49,10 +50,12 @@ class ServerAge {
 
     /// The age of the server does not matter.
     ServerAge() = default;
-    /// `started_by`: what the login has learnt.
-    ServerAge(const Terms& terms, std::optional<TimePoint> started_by)
+    /// `started_by`: what the login has learnt. `reached_at`: when the session was made, if attempts had failed before.
+    ServerAge(const Terms& terms, std::optional<TimePoint> started_by,
+              std::optional<TimePoint> reached_at = std::nullopt)
         : terms_{terms},
           started_by_{started_by.value_or(TimePoint::min())},
+          reached_at_{reached_at.value_or(TimePoint::min())},
           must_ask_{terms.has_restart_grace && !started_by},
           is_settled_{!terms.has_restart_grace && !started_by} {}
 
@@ -96,16 +99,23 @@ class ServerAge {
     [[nodiscard]] Duration note_reply(std::uint64_t number, const Reply& reply, TimePoint now) {
         const bool is_answer = question_ == number;
         if (is_answer) question_.reset();
-        if (reply.is(Reply::Kind::error)) {
-            note_error(reply.text(), is_answer, now);
+        const bool is_error = reply.is(Reply::Kind::error);
+        const bool is_loading = is_error && server_error_word(reply.text()) == "LOADING";
+        if (std::exchange(is_loading_, is_loading)) loaded_by_ = now;
+        if (is_error) {
+            // The session with a proxy outlives the restart of its server.
+            const bool may_be_new = is_loading || proxy_error(reply.text());
+            must_ask_ |=
+                terms_.has_restart_grace && (may_be_new || (is_answer && is_temporary_error(reply.text())));
         } else if (const std::optional<Duration> uptime =
                        is_answer ? least_uptime(reply.text()) : std::nullopt) {
             started_by_ = saturating_add(now, -*uptime);
         }
-        const TimePoint grace_ends_at = saturating_add(std::max(started_by_, loading_at_), restart_grace);
-        const Duration grace =
-            terms_.has_restart_grace && now < grace_ends_at ? grace_ends_at - now : Duration::zero();
-        is_settled_ = !must_ask_ && !question_ && grace == Duration::zero() && now >= usable_at();
+        const Duration grace = terms_.has_restart_grace
+                                   ? saturating_until(now, saturating_add(serves_since(), restart_grace))
+                                   : Duration::zero();
+        is_settled_ =
+            !must_ask_ && !question_ && !is_loading_ && grace == Duration::zero() && now >= usable_at();
         return grace;
     }
 
@@ -115,19 +125,24 @@ class ServerAge {
         return has_limit ? saturating_add(started_by_, TimeSpan{terms_.min_uptime}) : TimePoint::min();
     }
 
-    void note_error(std::string_view text, bool is_answer, TimePoint now) {
-        // No holder learns anything from a server that loads its data, however long that has been up.
-        const bool is_loading = server_error_word(text) == "LOADING";
-        if (is_loading) loading_at_ = now;
-        // The session with a proxy outlives the restart of its server.
-        const bool may_be_new = is_loading || proxy_error(text);
-        must_ask_ |= terms_.has_restart_grace && (may_be_new || (is_answer && is_temporary_error(text)));
+    /// Since when the holders that the server has forgotten can learn of that, at the latest.
+    [[nodiscard]] TimePoint serves_since() const {
+        // A master of a cluster refuses all keys for 2 s after its start, and looks at that time every 0.1 s.
+        constexpr Duration cluster_delay = std::chrono::milliseconds{2100};
+        const TimePoint ready_by = saturating_add(std::max(started_by_, loaded_by_),
+                                                  terms_.is_cluster ? cluster_delay : Duration::zero());
+        // Whatever has kept this client from a new server, such as a readiness probe, has kept the holders away too.
+        constexpr Duration new_for = std::chrono::minutes{1};
+        return reached_at_ < saturating_add(started_by_, new_for) ? std::max(ready_by, reached_at_)
+                                                                  : ready_by;
     }
 
     Terms terms_;
     TimePoint started_by_ = TimePoint::min();  // at the latest; min() if the server has not told
-    TimePoint loading_at_ = TimePoint::min();
-    std::optional<std::uint64_t> question_;  // the one in flight
+    TimePoint reached_at_ = TimePoint::min();
+    TimePoint loaded_by_ = TimePoint::min();  // the reply after the last LOADING
+    std::optional<std::uint64_t> question_;   // the one in flight
+    bool is_loading_ = false;                 // by its last reply
     bool must_ask_ = false;
     bool is_settled_ = true;
 };

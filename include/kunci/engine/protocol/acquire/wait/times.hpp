@@ -21,9 +21,23 @@ inline constexpr Duration moment = std::chrono::milliseconds{50};
 /// The longest pause after a failure, which does not show when the lock becomes free.
 inline constexpr Duration longest_rest = std::chrono::seconds{1};
 
-/// By how much restarts may put off a call whose wait has a limit. One restart can do so twice, because a server tells its
-/// age in whole seconds. Only a server that keeps crashing needs more.
-inline constexpr Duration longest_delay_by_restarts = 4 * restart_grace;
+/// By how much restarts may put off a call. One restart can do so twice, because a server tells its age in whole seconds.
+/// Only a server that keeps crashing needs more.
+[[nodiscard]] inline Duration longest_delay_by_restarts(const RetryPolicy& policy) {
+    return std::max(policy.wait_timeout, 4 * restart_grace);
+}
+
+/// When a call begins anew that has given a grant back because of a restart grace. `delay`: by how much it was put off
+/// before. `was_contended`: a node of a Redlock has refused it.
+[[nodiscard]] inline TimePoint after_restart_grace(TimePoint grace_ends_at, Duration delay,
+                                                   bool was_contended, TimePoint now) {
+    // Calls that came one after another must not meet. So they keep their order, and a quarter of their distance.
+    const Duration passed = restart_grace - std::min(saturating_until(now, grace_ends_at), restart_grace);
+    const TimePoint at = grace_ends_at + passed / 4;
+    // That node may soon grant the lock, and the quorum then needs no young server.
+    constexpr Duration shortest_pause = std::chrono::milliseconds{10};
+    return was_contended ? std::min(at, now + std::max(delay, shortest_pause)) : at;
+}
 
 /// The longest pause after so many unknown errors in a row. A provider may count the requests that it refuses.
 [[nodiscard]] inline Duration rest_after_unknown_errors(std::size_t count) {
