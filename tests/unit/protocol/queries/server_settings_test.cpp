@@ -83,4 +83,15 @@ TEST_F(ServerSettingsTest, blame_slow_sentinels_only_for_an_outage_and_a_short_t
     EXPECT_EQ(settings_.likely_cause_of_loss(0, missing_, 30s), "");
 }
 
+TEST_F(ServerSettingsTest, judge_a_ttl_by_the_drift_factor_of_the_client) {
+    const auto blames_failover = [this](double drift_factor, Duration ttl) {
+        ServerSettings settings{drift_factor};
+        settings.note_failover_delay(30s);
+        return !settings.likely_cause_of_loss(0, unreachable_, ttl).empty();
+    };
+    EXPECT_FALSE(blames_failover(0.01, 56s));
+    EXPECT_TRUE(blames_failover(0.16, 70s));
+    EXPECT_TRUE(blames_failover(0.99, 10min));
+}
+
 }  // namespace kunci::detail::protocol::server_settings_test

@@ -36,6 +36,8 @@ class ServerSettings {
         std::string words;
     };
 
+    explicit ServerSettings(double drift_factor = default_drift_factor) : drift_factor_{drift_factor} {}
+
     /// The question for `server`, to send just before `refresh`. Its answer is then known if that finds the key missing.
     [[nodiscard]] Request question(std::size_t server, const Request& refresh, std::uint64_t id) const {
         const auto make = [&]() -> Command {
@@ -108,10 +110,10 @@ class ServerSettings {
     void warn_of_failover(Duration ttl) {
         if (ttl >= least_ttl_without_warning()) return;
         KUNCI_ASSERT(!servers_.empty());
-        warnings_.push_back(
-            {servers_.front().address, "a failover may cost locks that are held: " + words_of_failover(ttl) +
-                                           "; lower that setting, or use a ttl of " +
-                                           in_ms(3 * length_of_failover()) + " or more"});
+        warnings_.push_back({servers_.front().address,
+                             "a failover may cost locks that are held: " + words_of_failover(ttl) +
+                                 "; lower that setting, or use a ttl of " +
+                                 in_ms(std::max(3 * length_of_failover(), least_ttl())) + " or more"});
         has_warned_of_failover_ = true;
     }
 
@@ -152,9 +154,9 @@ class ServerSettings {
     /// allowance for drift, that leaves a little more than half of the ttl.
     [[nodiscard]] Duration least_ttl() const {
         if (failover_delay_ <= Duration::zero()) return Duration::zero();
-        const LeaseTerms usual;
-        const Duration survived =
-            usual.validity() - usual.refresh_interval() - usual.refresh_retry_interval();
+        const LeaseTerms usual{.drift_factor = drift_factor_};
+        const Duration survived = std::max(
+            usual.validity() - usual.refresh_interval() - usual.refresh_retry_interval(), usual.ttl / 100);
         return length_of_failover() / 100 * (100 * usual.ttl / survived + 1);  // rounded up to a per cent
     }
 
@@ -170,6 +172,7 @@ class ServerSettings {
                in_ms(ttl);
     }
 
+    double drift_factor_;
     std::vector<Server> servers_;
     Duration failover_delay_{0};
     std::vector<Warning> warnings_;

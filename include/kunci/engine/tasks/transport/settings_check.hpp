@@ -25,8 +25,12 @@ namespace kunci::detail::tasks {
 /// Thread-safe. Each function may throw `std::bad_alloc`.
 class SettingsCheck {
   public:
-    /// `nodes` must outlive this.
-    explicit SettingsCheck(Transport& nodes) : nodes_{nodes} {}
+    struct Of {
+        Transport& nodes;  ///< Must outlive the check.
+        double drift_factor;
+    };
+
+    explicit SettingsCheck(const Of& client) : nodes_{client.nodes}, settings_{client.drift_factor} {}
     void leave_to_parent() noexcept {}
 
     /// Returns the question that the caller must send before `refresh`, if any. Its id is `first_id` plus the number of

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/detail/node_set.hpp>
@@ -40,13 +41,12 @@ class WatchedNodes final : public Transport {
         ~Listener() = default;
     };
 
-    /// `observer` may be null.
-    WatchedNodes(std::shared_ptr<Transport> nodes, const Clock& clock, Observer* observer)
-        : Transport{nodes->nodes()}, inner_{std::move(nodes)}, clock_{clock}, observer_{observer} {
-        if (observer != nullptr && inner_->nodes() > 1) events_ = std::make_unique<Events>();
+    WatchedNodes(std::shared_ptr<Transport> nodes, const Clock& clock, const ClientOptions& options)
+        : Transport{nodes->nodes()}, inner_{std::move(nodes)}, clock_{clock}, observer_{options.observer} {
+        if (observer_ != nullptr && inner_->nodes() > 1) events_ = std::make_unique<Events>();
         // One command at a time would make the refresh wait for the question.
         if (inner_->allows_heartbeat() && inner_->can_submit())
-            settings_ = std::make_unique<Settings>(*inner_);
+            settings_ = std::make_unique<Settings>(SettingsCheck::Of{*inner_, options.drift_factor});
         // A connection without an address may lead to a test's model server, which counts commands.
         for (protocol::NodeIndex node = 0; node < inner_->nodes(); ++node) {
             if (inner_->address(node).empty()) known_[node].dialect().prefer_scripts();
@@ -104,7 +104,7 @@ class WatchedNodes final : public Transport {
 
   private:
     using Events = PerProcess<ServerEvents>;
-    using Settings = PerProcess<SettingsCheck, Transport&>;
+    using Settings = PerProcess<SettingsCheck, SettingsCheck::Of>;
 
     class WatchedCalls final : public Calls {
       public:
