@@ -2,11 +2,15 @@
 
 // What Linux has in its TCP sockets, and a way to lose their packets that needs no privilege.
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdint>
+#include <filesystem>
 #include <fstream>
 #include <set>
 #include <sstream>
@@ -61,6 +65,25 @@ struct KernelSocket {
     std::size_t most = 0;
     for (const KernelSocket& each : kernel_sockets()) {
         if (each.local_port == port) most = std::max(most, each.unread);
+    }
+    return most;
+}
+
+/// The most bytes that have reached the port on one open connection of this process. Unlike `kernel_sockets()`, it is
+/// quick even if other tests have left thousands of closed sockets.
+[[nodiscard]] inline std::uint64_t most_delivered_to(int port) {
+    constexpr std::size_t acked_at = 15;  // tcpi_bytes_acked, which the struct of glibc lacks
+    std::uint64_t most = 0;
+    for (const auto& each : std::filesystem::directory_iterator{"/proc/self/fd"}) {
+        const int fd = std::stoi(each.path().filename().string());
+        sockaddr_in peer{};
+        socklen_t size = sizeof peer;
+        if (::getpeername(fd, reinterpret_cast<sockaddr*>(&peer), &size) != 0 || ntohs(peer.sin_port) != port)
+            continue;
+        std::array<std::uint64_t, acked_at + 1> info{};
+        size = sizeof info;
+        if (::getsockopt(fd, IPPROTO_TCP, TCP_INFO, info.data(), &size) == 0)
+            most = std::max(most, info[acked_at]);
     }
     return most;
 }

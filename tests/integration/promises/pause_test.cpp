@@ -15,7 +15,7 @@ INSTANTIATE_TEST_SUITE_P(On, PausedProcess, ::testing::ValuesIn(all_forms), name
 TEST_P(PausedProcess, gets_the_replies_that_have_come_meanwhile) {
     constexpr auto timeout = 400ms;
     constexpr std::size_t callers = 8;      // all but one sleep while that one reads
-    const std::string long_key(2000, 'k');  // so that the unread bytes tell the number of commands
+    const std::string long_key(2000, 'k');  // so that the delivered bytes tell the number of commands
     Client locks = client(observed(timeout));
     const auto all = servers_.all();
     servers_.pause();
@@ -28,7 +28,7 @@ TEST_P(PausedProcess, gets_the_replies_that_have_come_meanwhile) {
         });
     }
     const auto has_all = [&](const RedisServer& each) {
-        return most_unread_at(each.port()) >= callers * long_key.size();
+        return most_delivered_to(each.port()) >= callers * long_key.size();
     };
     EXPECT_TRUE(poll_until([&] { return std::ranges::all_of(all, has_all); }, in_the_end))
         << repeat_if_stalled(100ms);
