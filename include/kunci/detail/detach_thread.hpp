@@ -6,6 +6,7 @@
 #include <kunci/detail/os/loaded_code.hpp>
 #include <kunci/detail/start_thread.hpp>
 
+#include <atomic>
 #include <chrono>
 #include <exception>
 #include <memory>
@@ -27,6 +28,9 @@ inline void join_or_detach_self(std::thread& thread) noexcept {
     thread.detach();
 }
 
+/// The number of detached threads whose code is not kept loaded yet, because a thread is in `dlopen`.
+[[gnu::visibility("hidden")]] inline std::atomic<int> threads_behind_loader{0};
+
 /// Detaches a thread that is blocked for an unknown time. A second thread keeps the code loaded, and joins it.
 ///
 /// The first cannot do that in advance: it would wait for `dlopen`, in which a plug-in's constructor may wait for it.
@@ -37,6 +41,7 @@ inline void detach_blocked(std::thread& thread) noexcept {
         std::mutex mutex;
         os::ConditionVariable changed;
         bool is_kept_loaded = false;  // guarded by mutex
+        bool is_counted = false;      // guarded by mutex
     };
     const os::CancellationDeferred deferred;
     std::shared_ptr<Shared> shared;
@@ -48,6 +53,7 @@ inline void detach_blocked(std::thread& thread) noexcept {
             {
                 const std::lock_guard lock{shared->mutex};
                 shared->is_kept_loaded = true;
+                if (shared->is_counted) --threads_behind_loader;
             }
             shared->changed.notify_all();
             shared->blocked.join();
@@ -57,7 +63,23 @@ inline void detach_blocked(std::thread& thread) noexcept {
     }
     // The wait has an end, because the calling thread may be the one that is in `dlopen`.
     std::unique_lock lock{shared->mutex};
-    shared->changed.wait_for(lock, std::chrono::milliseconds{200}, [&] { return shared->is_kept_loaded; });
+    shared->is_counted = !shared->changed.wait_for(lock, std::chrono::milliseconds{200},
+                                                   [&] { return shared->is_kept_loaded; });
+    if (shared->is_counted) ++threads_behind_loader;
 }
+
+/// A plug-in's constructor may make and destroy a client, and `dlclose` may follow before a detached thread gets its
+/// turn at the loader. The thread that destroys this object then keeps the code loaded in its place.
+///
+/// `detach_blocked` cannot do that: it may run on a thread that the constructor is going to join.
+class LoadedCodeKeeper {
+  public:
+    LoadedCodeKeeper() = default;
+    LoadedCodeKeeper(const LoadedCodeKeeper&) = delete;
+    LoadedCodeKeeper& operator=(const LoadedCodeKeeper&) = delete;
+    ~LoadedCodeKeeper() {
+        if (threads_behind_loader != 0) os::keep_code_loaded();
+    }
+};
 
 }  // namespace kunci::detail

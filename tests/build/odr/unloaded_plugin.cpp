@@ -1,5 +1,6 @@
 // A plug-in whose threads outlive its calls. It has only the parts of kunci that detach a thread, so it builds quickly.
 
+#include <kunci/detail/detach_thread.hpp>
 #include <kunci/engine/redis/net/resolver.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
 #include <kunci/time.hpp>
@@ -9,6 +10,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <cstdlib>
 #include <functional>
 #include <future>
 #include <memory>
@@ -34,7 +36,15 @@ bool look_up(kunci::Duration time, const std::function<void()>& meanwhile) {
     return !resolver.resolve(kunci::SteadyClock::now() + time).endpoints.empty();
 }
 
-const bool has_looked_up_in_dlopen = look_up(30s, [] {});
+/// Leaves a look-up behind if the host names a pipe, as a client does that is made and destroyed in a constructor.
+bool look_up_in_dlopen() {
+    const kunci::detail::LoadedCodeKeeper keeper;
+    const char* pipe =
+        std::getenv("KUNCI_TEST_PIPE");  // NOLINT(concurrency-mt-unsafe): the host has set it before
+    return pipe == nullptr ? look_up(30s, [] {}) : look_up(1ms, [fd = std::stoi(pipe)] { await_end_of(fd); });
+}
+
+const bool has_looked_up_in_dlopen = look_up_in_dlopen();
 
 }  // namespace
 

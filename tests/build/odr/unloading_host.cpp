@@ -9,6 +9,7 @@
 #include <array>
 #include <chrono>
 #include <cstdio>
+#include <cstdlib>
 #include <string>
 #include <thread>
 
@@ -21,17 +22,31 @@ bool is_loaded(const std::string& path) {
     return plugin != nullptr;
 }
 
+/// Calls the function `name` of the plug-in. Without a name, its constructor gets the pipe.
+const char* load_and_unload(const std::string& path, const char* name, int pipe) {
+    // NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread reads the environment
+    if (name == nullptr) ::setenv("KUNCI_TEST_PIPE", std::to_string(pipe).c_str(), 1);
+    void* plugin = ::dlopen(path.c_str(), RTLD_NOW);
+    if (plugin == nullptr) return "it cannot be loaded";
+    if (name != nullptr) {
+        void* function = ::dlsym(plugin, name);
+        if (function == nullptr || !reinterpret_cast<bool (*)(int)>(function)(pipe))
+            return "the call has failed";
+    }
+    ::dlclose(plugin);
+    return nullptr;
+}
+
 /// Returns what has gone wrong, or null.
 const char* unload_after(const char* name) {
     using namespace std::chrono_literals;
     const std::string path = kunci::test::built_file(KUNCI_PLUGIN);
-    void* plugin = ::dlopen(path.c_str(), RTLD_NOW);
-    void* function = plugin != nullptr ? ::dlsym(plugin, name) : nullptr;
-    if (function == nullptr) return ::dlerror();
     std::array<int, 2> ends{};
     if (::pipe(ends.data()) != 0) return "no pipe";
-    if (!reinterpret_cast<bool (*)(int)>(function)(ends[0])) return "the call has failed";
-    ::dlclose(plugin);
+    const char* failure = nullptr;
+    // The thread that has run the constructor may keep the plug-in loaded too.
+    std::thread{[&] { failure = load_and_unload(path, name, ends[0]); }}.join();
+    if (failure != nullptr) return failure;
     if (!is_loaded(path)) return "unloaded while its thread runs";
     ::close(ends[1]);
     for (const auto end = std::chrono::steady_clock::now() + 30s; is_loaded(path);) {
@@ -44,9 +59,10 @@ const char* unload_after(const char* name) {
 }  // namespace
 
 int main() {  // NOLINT(bugprone-exception-escape): that fails the test
-    for (const char* name : {"leave_a_look_up", "leave_a_thread_that_has_detached_itself"}) {
+    for (const char* name :
+         std::array<const char*, 3>{"leave_a_look_up", "leave_a_thread_that_has_detached_itself", nullptr}) {
         if (const char* failure = unload_after(name)) {
-            std::printf("%s: %s\n", name, failure);
+            std::printf("%s: %s\n", name != nullptr ? name : "constructor", failure);
             return 1;
         }
     }

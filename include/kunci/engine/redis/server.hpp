@@ -3,6 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
+#include <kunci/detail/detach_thread.hpp>
 #include <kunci/engine/redis/client/failover_listeners.hpp>
 #include <kunci/engine/redis/client/node_client.hpp>
 #include <kunci/engine/redis/cluster/cluster.hpp>
@@ -84,6 +85,7 @@ struct Server {
         return sentinels ? sentinels->address() : target.url.address();
     }
 
+    LoadedCodeKeeper keeper;  ///< First, so that it is destroyed after the threads have been joined.
     const std::shared_ptr<SerialCredentials> credentials = std::make_shared<SerialCredentials>();
     const Target target;
     FailoverListeners listeners;
