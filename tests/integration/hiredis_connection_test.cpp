@@ -1189,8 +1189,17 @@ TEST_F(SlowNames, do_not_hold_the_caller_beyond_the_deadline_and_do_not_pile_up)
     EXPECT_LT(lateness, Bound{50ms});
     names->set(names->answers, true);
     EXPECT_EQ(resolver.resolve(within(patience)).endpoints.size(), 1U);
-    EXPECT_EQ(names->asked, 1);
+    EXPECT_EQ(names->asked, 1) << repeat_if_stalled(1s);
     EXPECT_FALSE(names->takes_signals);
+}
+
+TEST_F(SlowNames, are_looked_up_again_if_the_late_answer_is_old) {
+    EXPECT_TRUE(resolver.resolve(within(1ms)).endpoints.empty());
+    names->set(names->answers, true);
+    let_pass(1100ms);
+    names->set(names->fails, true);
+    EXPECT_EQ(resolver.resolve(within(patience)).endpoints.size(), 1U) << repeat_if_stalled(50ms);
+    EXPECT_EQ(names->asked, 2) << repeat_if_stalled(50ms);
 }
 
 TEST_F(SlowNames, leave_the_last_good_addresses_and_the_time_to_use_them) {

@@ -1,11 +1,10 @@
 // A connection follows its host name. A function of the test stands in for the system's look-up. What that means for
 // the locks of each client: promises/moved_name_test.cpp.
 
+#include <kunci/engine/redis/client/caller.hpp>
+#include <kunci/engine/redis/client/name_plan.hpp>
 #include <kunci/engine/redis/client/node_client.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
-#include <kunci/engine/redis/connect/connector.hpp>
-#include <kunci/engine/redis/connect/master_check.hpp>
-#include <kunci/engine/redis/connect/session.hpp>
 #include <kunci/engine/redis/net/endpoint.hpp>
 #include <kunci/engine/redis/net/target.hpp>
 
@@ -23,9 +22,9 @@
 
 #include <atomic>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <memory>
 #include <optional>
 #include <string>
 
@@ -34,16 +33,21 @@ namespace kunci::test::name_watch {
 using namespace std::chrono_literals;
 namespace redis = kunci::detail::redis;
 
-enum class Answer { old_server, new_server, nobody, failure, none };
+enum class Answer { old_server, new_server, nobody, failure, try_again, none };
 
 std::atomic<Answer> answer;
 std::atomic<int> look_ups;
+std::atomic<bool> next_hangs;  // until the test is over
+std::atomic<bool> is_over;
 
 redis::Addresses look_up(const std::string& /*host*/, std::uint16_t port, int /*flags*/) {
+    const bool hangs = next_hangs.exchange(false);
     ++look_ups;
+    if (hangs) is_over.wait(false);
     answer.wait(Answer::none);
     const Answer given = answer;
     if (given == Answer::failure) return {{}, "name look-up: unknown"};
+    if (given == Answer::try_again) return {{}, "name look-up: try again", true};
     const char* host = given == Answer::old_server   ? "127.0.0.1"
                        : given == Answer::new_server ? "127.0.0.2"
                                                      : "127.0.0.3";
@@ -55,6 +59,7 @@ class FollowedName : public ::testing::Test {
     FollowedName() {
         answer = Answer::old_server;
         look_ups = 0;
+        is_over = false;
         target.look_up = redis::SharedLookUps{look_up};
         client.emplace(target, nullptr);
         EXPECT_EQ(server_used(), old_server.directory());
@@ -62,6 +67,8 @@ class FollowedName : public ::testing::Test {
     ~FollowedName() override {
         answer = Answer::failure;
         answer.notify_all();
+        is_over = true;
+        is_over.notify_all();
     }
 
     [[nodiscard]] std::string server_used() {
@@ -80,6 +87,12 @@ class FollowedName : public ::testing::Test {
     }
     [[nodiscard]] bool moves() {
         return use_until([&] { return server_used() == new_server.directory(); });
+    }
+    [[nodiscard]] redis::Move move_to(int other_port) {
+        redis::ClientLock lock{client->dispatcher().mutex};
+        const redis::Addresses addresses =
+            redis::get_addresses("127.0.0.1", static_cast<std::uint16_t>(other_port), AI_NUMERICHOST);
+        return client->dispatcher().sessions.move_to(addresses, {}, lock);
     }
     /// Expects that the client makes two attempts at the new server, and stays with the old one.
     void expect_attempts_in_vain() {
@@ -112,11 +125,9 @@ TEST_F(FollowedName, leads_to_a_replica_only_after_its_promotion) {
 }
 
 TEST_F(FollowedName, does_not_lead_to_a_server_that_refuses_the_client) {
-    RawClient control = new_server.control();
-    control.command({"CONFIG", "SET", "requirepass", "secret"});
-    const long before = connections_received(control);
-    answer = Answer::new_server;
-    EXPECT_TRUE(use_until([&] { return connections_received(control) >= before + 2; }));
+    const RedisServer other;
+    other.command({"CONFIG", "SET", "requirepass", "secret"});
+    EXPECT_EQ(move_to(other.port()), redis::Move::refused);
     EXPECT_EQ(server_used(), old_server.directory());
 }
 
@@ -126,6 +137,42 @@ TEST_F(FollowedName, keeps_its_connection_if_it_fails_or_leads_to_nobody) {
         EXPECT_TRUE(use_until([before = look_ups.load()] { return look_ups >= before + 6; }));
         EXPECT_EQ(client->execute(make({"PING"}), within(patience), nullptr).origin(), 1U);
     }
+    answer = Answer::try_again;
+    client->reconnect();
+    EXPECT_EQ(server_used(), old_server.directory()) << "the failed moves have changed the fallback";
+}
+
+TEST_F(FollowedName, is_the_fallback_after_a_move) {
+    const RedisServer other;
+    ASSERT_EQ(move_to(other.port()), redis::Move::done);
+    answer = Answer::try_again;
+    client->reconnect();
+    EXPECT_EQ(server_used(), other.directory());
+}
+
+TEST_F(FollowedName, leads_to_a_server_that_is_much_slower_than_the_old_one) {
+    const RedisServer other;
+    other.command({"CLIENT", "PAUSE", "1100"});
+    EXPECT_EQ(move_to(other.port()), redis::Move::done) << repeat_if_stalled(1s);
+}
+
+TEST_F(FollowedName, is_looked_up_anew_for_a_reconnect_while_an_earlier_look_up_hangs) {
+    next_hangs = true;
+    ASSERT_TRUE(use_until([] { return look_ups == 2; }));
+    answer = Answer::new_server;
+    client->reconnect();
+    EXPECT_EQ(server_used(), new_server.directory()) << repeat_if_stalled(200ms);
+}
+
+TEST_F(FollowedName, is_not_looked_up_for_a_release) {
+    const Command release = make({"DEL", "k"}).make_urgent();
+    redis::Caller caller{release, nullptr, within(patience), SteadyClock::now()};
+    const std::size_t threads = threads_of_this_process();
+    const redis::ClientLock lock{client->dispatcher().mutex};
+    client->dispatcher().queue.add(caller);
+    client->name_watch().note_use(SteadyClock::now() + 1h);
+    EXPECT_LE(threads_of_this_process(), threads);  // the thread of a look-up could not end without the mutex
+    client->dispatcher().queue.remove(caller);
 }
 
 TEST_F(FollowedName, that_hangs_holds_up_no_command_no_fork_and_no_destructor) {
@@ -139,20 +186,15 @@ TEST_F(FollowedName, that_hangs_holds_up_no_command_no_fork_and_no_destructor) {
     EXPECT_EQ(look_ups, 2);
 }
 
-TEST(MasterCheck, accepts_a_proxy_that_closes_the_connection_at_role_at_the_second_attempt) {
+TEST_F(FollowedName, leads_at_once_to_a_proxy_that_closes_the_connection_at_role) {
     const ScriptedServer::Script proxy = [](int fd) {
         ScriptedServer::read(fd, "PING\r\n");
         ScriptedServer::write(fd, "+PONG\r\n");
         ScriptedServer::read(fd, "ROLE\r\n");
     };
     const ScriptedServer server{{proxy, proxy}};
-    redis::Connector connector{redis::Target{"redis://127.0.0.1:" + std::to_string(server.port()), {}}};
-    redis::MasterCheck check;
-    for (const bool expected : {false, true}) {
-        std::unique_ptr<redis::Session> session;
-        ASSERT_FALSE(connector.connect(session, within(patience), within(patience)));
-        EXPECT_EQ(check.passes(*session, within(patience)), expected);
-    }
+    EXPECT_EQ(move_to(server.port()), redis::Move::done);
+    client.reset();  // the server waits for that
 }
 
 }  // namespace kunci::test::name_watch

@@ -28,7 +28,7 @@ class NamePlans : public ::testing::Test {
         EXPECT_EQ(answer_after(0s, {other}), Step::confirm);
         while (answer_after(plan.next_look_up(now) - now, {other}) != Step::move) {
         }
-        plan.note_move();
+        plan.note_move(Move::done);
         return now - begun;
     }
 
@@ -51,6 +51,19 @@ TEST_F(NamePlans, move_after_two_answers_and_try_again_each_second) {
     EXPECT_EQ(answer_after(1s, {other}), Step::move);
     EXPECT_EQ(plan.next_look_up(now), now + 1s);
     EXPECT_EQ(answer_after(1s, {other}), Step::move);
+}
+
+TEST_F(NamePlans, back_off_only_while_the_new_server_refuses_the_client) {
+    EXPECT_EQ(answer_after(5s, {other}), Step::confirm);
+    plan.note_move(Move::failed);
+    for (const Duration each : {1s, 2s, 4s, 8s, 16s, 16s}) {
+        EXPECT_EQ(plan.next_look_up(now), now + each);
+        EXPECT_EQ(answer_after(each, {other}), Step::move);
+        plan.note_move(Move::refused);
+    }
+    EXPECT_EQ(answer_after(16s, {used}), Step::stay);
+    EXPECT_EQ(answer_after(5s, {other}), Step::confirm);
+    EXPECT_EQ(plan.next_look_up(now), now + 1s);
 }
 
 TEST_F(NamePlans, begin_anew_after_an_answer_with_the_address_and_for_another_session) {

@@ -254,8 +254,8 @@ class Multiplexer {
             Pipeline* pipeline = sessions.current();
             if (pipeline == nullptr || !pipeline->can_send()) break;
             if (dispatcher().poll_or_retire(*pipeline, now, no_time, lock)) continue;
-            dispatcher().send(*pipeline, now, lock);
             client_.name_watch().note_use(now);
+            dispatcher().send(*pipeline, now, lock);
         }
         while (Pipeline* pipeline = sessions.find(&Pipeline::should_send))
             dispatcher().send(*pipeline, now, lock);

@@ -10,9 +10,7 @@
 #include <kunci/engine/redis/client/pending_call.hpp>
 #include <kunci/engine/redis/client/pipeline.hpp>
 #include <kunci/engine/redis/client/sessions.hpp>
-#include <kunci/engine/redis/connect/master_check.hpp>
 #include <kunci/engine/redis/connect/master_finder.hpp>
-#include <kunci/engine/redis/connect/session.hpp>
 #include <kunci/engine/redis/net/endpoint.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/resolver.hpp>
@@ -24,7 +22,6 @@
 
 #include <cstdint>
 #include <exception>
-#include <optional>
 #include <stop_token>
 #include <string>
 #include <thread>
@@ -34,7 +31,7 @@ namespace kunci::detail::redis {
 /// Moves the client to a new session when the host name in its URL has lost the old address. The old server may stay
 /// up, and would go on granting locks that the new one grants too. `NamePlan` decides when.
 ///
-/// A command that has been sent begins a look-up if one is due, on a thread that then ends. So no command waits for
+/// A command that is being sent begins a look-up if one is due, on a thread that then ends. So no command waits for
 /// it, and an idle client does nothing. The old session takes the commands until a new one has passed `MasterCheck`.
 /// The guards and the subscription then follow, as after any reconnect.
 class NameWatch {
@@ -45,7 +42,7 @@ class NameWatch {
           due_{finder == nullptr && can_move(target.url) ? TimePoint::min() : TimePoint::max()},
           host_{target.url.host},
           port_{target.url.port},
-          look_ups_{target.look_up} {}
+          look_ups_{target.look_up.unshared()} {}
     NameWatch(const NameWatch&) = delete;
     NameWatch& operator=(const NameWatch&) = delete;
     ~NameWatch() {
@@ -56,7 +53,7 @@ class NameWatch {
         thread_.join();
     }
 
-    /// Call it after commands were sent.
+    /// Call it before the queue is sent.
     void note_use(TimePoint now) noexcept {
         KUNCI_ASSERT(is_locked(dispatcher_.mutex));
         if (now >= due_) [[unlikely]]
@@ -74,6 +71,8 @@ class NameWatch {
         if (current == nullptr) return;
         due_ = current->made_at() + NamePlan::period;  // to connect, the name was looked up
         if (now < due_) return;
+        // A static object may release its lock during `dlclose`, when it is too late to keep a thread's code loaded.
+        if (dispatcher_.queue.has_only_releases()) return;
         const os::CancellationDeferred deferred;
         try {
             if (thread_.joinable()) thread_.join();  // it no longer needs the mutex
@@ -93,7 +92,7 @@ class NameWatch {
                                                     SteadyClock::now() + NamePlan::shortest_patience);
                 step = look_up(used, stop);
             }
-            if (step == NamePlan::Step::move && leave(used, stop)) plan_.note_move();
+            if (step == NamePlan::Step::move) plan_.note_move(leave(used, stop));
         } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): a later command tries again
         }
         ClientLock lock{dispatcher_.mutex};
@@ -105,20 +104,15 @@ class NameWatch {
         if (stop.stop_requested()) return NamePlan::Step::stay;
         LookUp pending{[find = look_ups_, host = host_, port = port_] { return find(host, port); },
                        Deadline::max()};
-        const std::optional<Addresses> found = pending.wait({Deadline::max(), &stop});
-        return found ? plan_.note_answer(used, found->endpoints, SteadyClock::now()) : NamePlan::Step::stay;
+        found_ = pending.wait({Deadline::max(), &stop}).value_or(Addresses{});
+        return plan_.note_answer(used, found_.endpoints, SteadyClock::now());
     }
 
-    /// Makes one attempt. Returns true if a session with another address now takes the commands.
-    [[nodiscard]] bool leave(const Endpoint& used, const std::stop_token& stop) {
+    [[nodiscard]] Move leave(const Endpoint& used, const std::stop_token& stop) {
         ClientLock lock{dispatcher_.mutex};
         Sessions& sessions = dispatcher_.sessions;
-        if (sessions.current() == nullptr || sessions.address() != used) return false;
-        // The attempt has a look-up of its own, which may give the old address again.
-        const auto is_better = [&](Session& next, const Limit& limit) {
-            return sessions.server().reached() != used && check_.passes(next, limit);
-        };
-        return sessions.replace_current({Deadline::max(), &stop}, lock, is_better);
+        if (sessions.current() == nullptr || sessions.address() != used) return Move::failed;
+        return sessions.move_to(found_, stop, lock);
     }
 
     Dispatcher& dispatcher_;
@@ -126,9 +120,9 @@ class NameWatch {
         due_;  // never while the thread works; guarded by the mutex, as is the thread until the destructor
     const std::string host_;
     const std::uint16_t port_;
-    const SharedLookUps look_ups_;
-    NamePlan plan_;  // owned by the thread, as is the check
-    MasterCheck check_;
+    const SharedLookUps look_ups_;  // its own, or a reconnect would wait for a look-up that hangs
+    NamePlan plan_;                 // owned by the thread, as are the addresses
+    Addresses found_;               // by the last look-up
     std::stop_source stop_;
     Wakeup wakeup_;
     std::thread thread_;

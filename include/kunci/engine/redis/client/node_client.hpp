@@ -242,11 +242,11 @@ class NodeClient final : public FailoverListener {
                 yielder_.yield();
             }
             if (pipeline.is_broken()) return;
+            name_watch_.note_use(caller.now());
             dispatcher_.send(pipeline, caller.now(), lock);
         } while (!pipeline.is_blocked() &&
                  (pipeline.has_unsent() ||
                   (!caller.is_settled() && !pipeline.retired && !dispatcher_.queue.is_empty())));
-        name_watch_.note_use(caller.now());
     }
 
     static void await_room(Pipeline& pipeline, Caller& caller, ClientLock& lock) {

@@ -4,6 +4,7 @@
 #include <kunci/detail/assert.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <new>
 #include <vector>
@@ -15,6 +16,10 @@ namespace kunci::detail::redis {
 class Queue {
   public:
     [[nodiscard]] bool is_empty() const noexcept { return calls_.empty(); }
+    /// False if the queue is empty.
+    [[nodiscard]] bool has_only_releases() const noexcept {
+        return !is_empty() && std::ranges::all_of(calls_, &PendingCall::is_release);
+    }
     /// Notifies the first sleeping thread in the queue, so that it sends the commands.
     void notify_sender(ClientLock& lock) const noexcept {
         for (PendingCall* each : calls_) {

@@ -4,10 +4,12 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/engine/redis/client/caller.hpp>
+#include <kunci/engine/redis/client/name_plan.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
 #include <kunci/engine/redis/client/pipeline.hpp>
 #include <kunci/engine/redis/connect/connector.hpp>
 #include <kunci/engine/redis/connect/login.hpp>
+#include <kunci/engine/redis/connect/master_check.hpp>
 #include <kunci/engine/redis/connect/master_finder.hpp>
 #include <kunci/engine/redis/connect/route.hpp>
 #include <kunci/engine/redis/connect/server_age.hpp>
@@ -24,9 +26,9 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
+#include <stop_token>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -198,11 +200,10 @@ class Sessions {
         return fault;
     }
 
-    /// Makes one attempt to establish a new session and to retire the current one. Unlocks the mutex meanwhile, also
-    /// for `accepts`. Returns false on failure. A failure is not an outage, because the current session still works.
-    /// REQUIRES: the login is not empty, or `accepts` awaits a reply.
-    [[nodiscard]] bool replace_current(const Limit& latest, ClientLock& lock,
-                                       const std::function<bool(Session&, const Limit&)>& accepts = {}) {
+    /// Makes one attempt to establish a new session and to retire the current one. Unlocks the mutex meanwhile.
+    /// Returns false on failure. A failure is not an outage, because the current session still works.
+    /// REQUIRES: the login is not empty.
+    [[nodiscard]] bool replace_current(const Limit& latest, ClientLock& lock) {
         if (connecting_ || !may_replace_one()) return false;
         // Kept short without TLS, because callers wait for this attempt if the old session breaks meanwhile.
         constexpr Duration usual = std::chrono::seconds{1};
@@ -212,15 +213,39 @@ class Sessions {
         {
             const ScopedRole role{connecting_, lock};
             if (route_.connect(session, limit, limit.deadline())) return false;
-            if (accepts && !accepts(*session, limit)) {
-                session.reset();  // without the mutex
-                return false;
-            }
         }
         if (route_.replaced().stop_requested()) return false;
-        if (current_ != nullptr) retire(*current_);
-        open(std::move(session), SteadyClock::now());
+        replace_with(std::move(session));
         return true;
+    }
+
+    /// Like `replace_current()`, for a master at one of the `addresses`. A failure leaves no trace.
+    /// REQUIRES: there is no `MasterFinder`.
+    [[nodiscard]] Move move_to(const Addresses& addresses, const std::stop_token& stop, ClientLock& lock) {
+        if (connecting_ || !may_replace_one()) return Move::failed;
+        // The new server may be much farther away than the old one. Callers wait for this attempt if the old session
+        // breaks meanwhile, but the name would lead them to the same server.
+        const auto limit = [&] {
+            const TimePoint now = SteadyClock::now();
+            return Limit{connect_time_.end(now, now + Connector::longest_silence), &stop};
+        };
+        std::unique_ptr<Session> session;
+        {
+            const ScopedRole role{connecting_, lock};
+            MasterCheck check;
+            do {
+                std::unique_ptr<Session> next;  // closed without the mutex
+                const Limit reaching = limit();
+                if (const auto fault =
+                        route_.connector().connect(next, reaching, reaching.deadline(), &addresses))
+                    return group_of(fault->code) == Errc::unreachable ? Move::failed : Move::refused;
+                if (check.passes(*next, limit())) session = std::move(next);
+            } while (check.wants_another_session());
+            if (!session) return check.was_refused() ? Move::refused : Move::failed;
+            route_.connector().fall_back_on(addresses);
+        }
+        replace_with(std::move(session));
+        return Move::done;
     }
 
     // ---- health ---------------------------------------------------------------------------------------
@@ -334,6 +359,11 @@ class Sessions {
         if (!is_replica_error(text)) return;
         route_.look_again();
         retire(pipeline);
+    }
+
+    void replace_with(std::unique_ptr<Session> session) {
+        if (current_ != nullptr) retire(*current_);
+        open(std::move(session), SteadyClock::now());
     }
 
     void open(std::unique_ptr<Session> session, TimePoint now) {

@@ -92,10 +92,12 @@ class Connector {
     /// reply shows whether the session is usable. `wanted_by` is the deadline of the call that needs the
     /// session: every address is tried before it.
     ///
-    /// While nothing answers, it looks up the name again and again, because the server may have moved.
+    /// While nothing answers, it looks up the name again and again, because the server may have moved. With
+    /// `given` addresses, it looks up nothing, and later attempts learn nothing of them.
     [[nodiscard]] std::optional<Fault> connect(std::unique_ptr<Session>& session, const Limit& limit,
-                                               Deadline wanted_by) {
+                                               Deadline wanted_by, const Addresses* given = nullptr) {
         wanted_by_ = wanted_by;
+        given_ = given;
         TimePoint now = SteadyClock::now();
         // The rest of the limit is for a handshake that has begun.
         const Limit reaching = limit.or_at(std::max(wanted_by, now + longest_silence));
@@ -104,7 +106,7 @@ class Connector {
         ConnectRace race;
         while (true) {
             step_ = Step::name;
-            Addresses addresses = resolver_.resolve(limit, name_by);
+            Addresses addresses = resolve(limit, name_by);
             if (addresses.endpoints.empty()) return Fault::not_sent(addresses.code, where_ + addresses.error);
             std::optional<Fault> fault = try_addresses(session, race, addresses.endpoints, limit, each_by);
             now = SteadyClock::now();
@@ -113,6 +115,9 @@ class Connector {
             each_by = now;
         }
     }
+
+    /// Makes these the addresses for attempts whose look-up gets no answer.
+    void fall_back_on(const Addresses& addresses) { resolver_.note_answer(addresses); }
 
     /// When the latest session would have begun to connect, if no SYN had been lost.
     [[nodiscard]] TimePoint began_at() const noexcept { return began_at_; }
@@ -183,6 +188,10 @@ class Connector {
         return {fault.code, fault.message.substr(where_.size())};
     }
 
+    [[nodiscard]] Addresses resolve(const Limit& limit, Deadline wanted_by) {
+        return given_ != nullptr ? *given_ : resolver_.resolve(limit, wanted_by);
+    }
+
     /// One round of an attempt. Each address gets a share of the time until `each_by`.
     [[nodiscard]] std::optional<Fault> try_addresses(std::unique_ptr<Session>& session, ConnectRace& race,
                                                      std::vector<Endpoint>& left, const Limit& limit,
@@ -217,7 +226,7 @@ class Connector {
         connected.socket.allow_brief_waits();
         const auto find_addresses = [&](const Limit& within) {
             std::vector<Endpoint> found =
-                resolver_.resolve(within, SteadyClock::now() + ConnectRace::longest_pause).endpoints;
+                resolve(within, SteadyClock::now() + ConnectRace::longest_pause).endpoints;
             std::erase_if(found, [&](const Endpoint& each) { return each == endpoint; });
             found.push_back(endpoint);  // last, because it may hang
             return found;
@@ -292,6 +301,7 @@ class Connector {
     Endpoint reached_;  // the address of the latest session
     TimePoint began_at_;
     Deadline wanted_by_;                    // of the running attempt
+    const Addresses* given_ = nullptr;      // likewise
     std::atomic<Step> step_{Step::socket};  // the current step of the running attempt
     // Caches a negative TLS probe, so that a server that is down is not probed on every attempt.
     // Relaxed: an old value costs one probe, or one error that does not name TLS as its cause.

@@ -20,10 +20,14 @@ namespace kunci::detail::redis {
 class MasterCheck {
   public:
     [[nodiscard]] bool passes(Session& session, const Limit& limit) {
+        const bool asks_role = !std::exchange(has_closed_at_role_, false);
         const std::optional<Reply> pong = ask(session, Command{"PING"}, limit);
-        if (!pong || (pong->is(Reply::Kind::error) && server_error_word(pong->text()) != "NOPERM"))
+        if (!pong) return false;
+        if (pong->is(Reply::Kind::error) && server_error_word(pong->text()) != "NOPERM") {
+            was_refused_ = server_error_word(pong->text()) == "NOAUTH";
             return false;
-        if (std::exchange(has_closed_at_role_, false)) return true;
+        }
+        if (!asks_role) return true;
         std::optional<Reply> reply = ask(session, Command{"ROLE"}, limit);
         // Many accounts lack ROLE. From Redis 7.0 on, HELLO needs no right.
         if (reply && reply->is(Reply::Kind::error)) reply = ask(session, Command{"HELLO"}.add(2), limit);
@@ -35,6 +39,11 @@ class MasterCheck {
         return role != "slave" && role != "replica";
     }
 
+    /// Whether the server has closed the connection at ROLE, as twemproxy does. The next session is not asked that.
+    [[nodiscard]] bool wants_another_session() const noexcept { return has_closed_at_role_; }
+    /// Whether the server wants a login that the client lacks.
+    [[nodiscard]] bool was_refused() const noexcept { return was_refused_; }
+
   private:
     [[nodiscard]] static std::optional<Reply> ask(Session& session, const Command& command,
                                                   const Limit& limit) {
@@ -45,7 +54,8 @@ class MasterCheck {
         return std::move(replies.front());
     }
 
-    bool has_closed_at_role_ = false;  // as twemproxy does; the next session is then not asked
+    bool has_closed_at_role_ = false;
+    bool was_refused_ = false;
 };
 
 }  // namespace kunci::detail::redis

@@ -38,6 +38,9 @@ class SharedLookUps {
     SharedLookUps() = default;
     explicit SharedLookUps(Function function) : function_{function} {}
 
+    /// Returns a copy that shares nothing, so that its look-ups hold up no others.
+    [[nodiscard]] SharedLookUps unshared() const { return SharedLookUps{function_}; }
+
     /// May block for any time.
     [[nodiscard]] Addresses operator()(const std::string& host, std::uint16_t port) const {
         std::unique_lock lock{state_->mutex};
@@ -113,6 +116,11 @@ class LookUp {
         return std::move(state_->result);
     }
 
+    [[nodiscard]] bool has_ended_before(TimePoint time) const {
+        const std::lock_guard lock{state_->mutex};
+        return state_->ended_at < time;
+    }
+
   private:
     /// Less than the time in which a stop must take effect.
     static constexpr Duration prompt = std::chrono::milliseconds{20};
@@ -120,7 +128,8 @@ class LookUp {
     struct State {
         std::mutex mutex;
         os::ConditionVariable done;
-        std::optional<Addresses> result;  // guarded by mutex
+        std::optional<Addresses> result;  // guarded by mutex, as is the time
+        TimePoint ended_at = TimePoint::max();
     };
 
     static void run(State& state, const Function& function) {
@@ -132,6 +141,7 @@ class LookUp {
         }
         const std::lock_guard lock{state.mutex};
         state.result = std::move(result);
+        state.ended_at = SteadyClock::now();
         state.done.notify_all();
     }
 
@@ -159,6 +169,8 @@ class Resolver {
     /// leaves the other half for connecting.
     [[nodiscard]] Addresses resolve(const Limit& limit, Deadline wanted_by = Deadline::max()) {
         if (!fixed_.endpoints.empty()) return fixed_;
+        if (pending_ && pending_->has_ended_before(SteadyClock::now() - fresh_for))
+            note_answer(pending_->wait(Deadline::max()).value_or(Addresses{}));
         const Limit own = last_good_.endpoints.empty() ? limit : limit.or_after_part(wanted_by, 2);
         try {
             if (!pending_)
@@ -172,13 +184,20 @@ class Resolver {
         if (!found)
             return or_last_good(
                 {{}, "name look-up: no answer before the deadline", true, Errc::name_timeout});
+        note_answer(*found);
+        return found->endpoints.empty() ? or_last_good(std::move(*found)) : last_good_;
+    }
+
+    /// Records the latest answer for the name. The next `resolve()` looks it up anew.
+    void note_answer(const Addresses& found) {
         pending_.reset();
-        if (found->endpoints.empty()) return or_last_good(std::move(*found));
-        last_good_ = std::move(*found);
-        return last_good_;
+        if (!found.endpoints.empty()) last_good_ = found;
     }
 
   private:
+    /// A late answer that has lain for longer is only a fallback, because the name may have moved since.
+    static constexpr Duration fresh_for = std::chrono::seconds{1};
+
     [[nodiscard]] Addresses or_last_good(Addresses failure) const {
         if (failure.error.empty()) failure.error = "name look-up: failed";
         return failure.temporary && !last_good_.endpoints.empty() ? last_good_ : failure;
