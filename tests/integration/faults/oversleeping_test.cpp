@@ -61,6 +61,15 @@ TEST_F(Oversleeping, a_poller_waits_for_another_reader) {
     EXPECT_EQ(text(poller.next().value().outcome), "PONG") << repeat_if_stalled(50ms);
 }
 
+TEST_F(Oversleeping, calls_still_send_a_release_but_no_other_command) {
+    calls.submit(connection, make({"SET", "k", "v"}), within(1ms), 1);
+    calls.submit(connection, make({"DEL", "k"}).make_urgent(), within(1ms), 2);
+    let_pass(Bound{30ms});
+    EXPECT_TRUE(is_not_sent(outcome_of_calls(), Errc::not_sent_in_time));
+    const Outcome release = outcome_of_calls();
+    EXPECT_TRUE(release.has_reply() && release.reply().integer() == 0) << repeat_if_stalled(50ms);
+}
+
 TEST_F(Oversleeping, calls_give_up_at_once_if_nothing_has_come) {
     send_by_calls();
     let_pass(timeout + 50ms);

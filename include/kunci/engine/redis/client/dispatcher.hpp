@@ -59,9 +59,11 @@ class Dispatcher {
     /// Only the thread that waits for the call may use this.
     ///
     /// After a pause of the process, the reply may lie in the socket. The call then waits on until that is read.
+    /// A release that the pause has kept in the queue is still sent.
     void give_up(PendingCall& call, TimePoint now, ClientLock& lock) {
         Pipeline* pipeline = call.pipeline();
-        if (pipeline != nullptr && call.has_overslept(now) && pipeline->may_have_input())
+        if (is_late_release(call, now) ||
+            (pipeline != nullptr && call.has_overslept(now) && pipeline->may_have_input()))
             return call.extend(SteadyClock::now() + time_to_read);
         const bool late = call.limit().has_passed(now);
         if (pipeline != nullptr && !late && !pipeline->can_be_left(now, call.limit().deadline()))
@@ -89,7 +91,7 @@ class Dispatcher {
     /// Settles all queued calls that are late, in one pass.
     void give_up_unsent(TimePoint now, ClientLock& lock) {
         queue.take_out([&](PendingCall& call) {
-            const bool late = call.is_late(now);
+            const bool late = call.is_late(now) && !is_late_release(call, now);
             if (late) settle_late(call, now, lock);
             return late;
         });
@@ -185,6 +187,12 @@ class Dispatcher {
     /// After a pause all threads run at once, so the reader may have to wait for a processor.
     static constexpr Duration time_to_read = std::chrono::milliseconds{100};
 
+    /// Whether a release has overslept its limit. It is still sent, because others would wait for the lock's TTL.
+    [[nodiscard]] bool is_late_release(const PendingCall& call, TimePoint now) const noexcept {
+        return call.is_release() && call.limit().has_passed(now) && call.has_overslept(now) &&
+               sessions.current() != nullptr;
+    }
+
     /// Delivers a reply, but holds back a grant until the reply to WAIT. A refusal needs no replicas: a holder
     /// must learn of a loss even if the new master has none yet.
     void deliver_if_acknowledged(Pipeline& pipeline, Reply&& reply, Duration grace, ClientLock& lock) {
@@ -263,7 +271,8 @@ class Dispatcher {
         pipeline.open(now);
         queue.empty_into([&](PendingCall& each) {
             // The thread of a late call may not have removed it yet.
-            if (each.limit().has_passed(now)) return settle_late(each, now, lock);
+            if (each.limit().has_passed(now) && !is_late_release(each, now))
+                return settle_late(each, now, lock);
             try {
                 if (!pipeline.age().is_settled() && !passes_age_check(pipeline, each, now, lock)) return;
                 if (replicas_ != 0 && each.command().grant_test() != nullptr) pipeline.note_grant(each);
