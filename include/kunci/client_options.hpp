@@ -21,8 +21,8 @@ struct ClientOptions {
     /// How far the clocks of client and server may drift apart, as a fraction of the elapsed time. The lease
     /// is shortened by this fraction of the TTL. Must be at least 0 and less than 1.
     ///
-    /// The default covers one clock that chrony corrects at its default rate, which is up to 8.3 %. To cover the client's
-    /// and the server's at once, use 0.16, or set chrony's `maxslewrate 1000`.
+    /// The default covers one clock that chrony corrects at its default rate, which is up to 8.3 %. To cover the
+    /// client's and the server's at once, use 0.16, or set chrony's `maxslewrate 1000`.
     double drift_factor = detail::default_drift_factor;
 
     /// The time limit for one command, including the time to connect. Must be positive.
@@ -49,9 +49,9 @@ struct ClientOptions {
     /// On one server, a lock with several holders has a queue all the same. These waiters poll for their turn there.
     bool hand_off = true;
 
-    /// Whether the client checks between refreshes that its servers still have its locks. A guard then learns within about a
-    /// second that its server has lost all keys: by a restart, FLUSHALL or eviction. After a restart, that is before a rival
-    /// gets the lock. Otherwise it learns that at its next refresh, up to `ttl / 3` later.
+    /// Whether the client checks between refreshes that its servers still have its locks. A guard then learns within
+    /// about a second that its server has lost all keys: by a restart, FLUSHALL or eviction. After a restart, that is
+    /// before a rival gets the lock. Otherwise it learns that at its next refresh, up to `ttl / 3` later.
     ///
     /// A heartbeat is an extra refresh of one guard. It costs each server at most one command a second, while a
     /// guard is older than that. It is no event for the observer. It needs a `HeartbeatConnection`, such as

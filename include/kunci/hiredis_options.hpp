@@ -57,9 +57,9 @@ struct HiredisOptions {
     /// How long a server must have been up before it grants locks. 0 switches the check off.
     ///
     /// A server that restarts without its data has forgotten locks that are still valid, and would grant them
-    /// again. Without this option, a grant waits until the server is 1.5 s old. That is enough for a guard that reaches the
-    /// server, but not for a `LockToken`, or for a holder that is cut off. To cover those too, set this to the longest life
-    /// of a key of any client of that server: `LockOptions::ttl` plus `LockOptions::lock_delay`, or
+    /// again. Without this option, a grant waits until the server is 1.5 s old. That is enough for a guard that reaches
+    /// the server, but not for a `LockToken`, or for a holder that is cut off. To cover those too, set this to the
+    /// longest life of a key of any client of that server: `LockOptions::ttl` plus `LockOptions::lock_delay`, or
     /// `LockOptions::hold_at_least` if that is longer.
     ///
     /// Until then, commands fail with `Errc::too_young`, which is retried like any temporary error. Only refreshes

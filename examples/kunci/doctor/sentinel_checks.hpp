@@ -222,8 +222,8 @@ class SentinelChecks {
         return master_is_down || field_in(replica, "master-link-status") == "ok" ? "" : " is not in sync";
     }
 
-    /// The master may die just before a refresh, and a job gets SIGTERM before its lease ends. With the default --grace,
-    /// that leaves at least 40 % of the ttl for the failover and the retries after it.
+    /// The master may die just before a refresh, and a job gets SIGTERM before its lease ends. With the default
+    /// --grace, that leaves at least 40 % of the ttl for the failover and the retries after it.
     [[nodiscard]] std::optional<Finding> check_outage() const {
         const milliseconds down_after{
             number_or_zero<unsigned>(field_in(agreeing_.front().state, "down-after-milliseconds"))};

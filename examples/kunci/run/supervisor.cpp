@@ -29,9 +29,9 @@ namespace {
 
 using namespace std::chrono_literals;
 
-/// The lease is 90 % of the ttl. Without a heartbeat each second, or if a second is much of the ttl, up to 33 % have passed
-/// when the next refresh is due. The grace must then be shorter. The default leaves 40 % for a failover and the retries
-/// after it, and the longest leaves 16 % for a slow refresh.
+/// The lease is 90 % of the ttl. Without a heartbeat each second, or if a second is much of the ttl, up to 33 % have
+/// passed when the next refresh is due. The grace must then be shorter. The default leaves 40 % for a failover and the
+/// retries after it, and the longest leaves 16 % for a slow refresh.
 [[nodiscard]] Duration grace_of(const RunOptions& options) {
     const Duration ttl = options.lock.ttl;
     const bool is_renewed_often = options.servers.client.heartbeat && ttl >= 4s;

@@ -81,7 +81,8 @@ class Outcome {
     void set_origin(std::uint64_t origin) noexcept { origin_ = origin; }
 
     /// Returns how much longer the server of the reply needs to be 1.5 s old. Until then it may have forgotten a holder
-    /// that does not know it yet, so a lock client takes no lock from it. 0 if the server is older, or its age is unknown.
+    /// that does not know it yet, so a lock client takes no lock from it. 0 if the server is older, or its age is
+    /// unknown.
     [[nodiscard]] Duration restart_grace() const noexcept { return restart_grace_; }
 
   private:

@@ -15,7 +15,8 @@ TEST_P(SlewedClock, gives_the_lock_of_a_holder_that_is_cut_off_to_nobody_before_
     Client rival = client_of(servers.urls(), unhurried);
     const Guard guard = holder.lock("k", {.ttl = ttl, .wait_timeout = 10s});
     const auto trouble = servers.suffer(black_hole);
-    // Only the difference counts. The servers gain at once what a holder's clock that is slow by a twelfth loses in a ttl.
+    // Only the difference counts. The servers gain at once what a holder's clock that is slow by a twelfth loses in a
+    // ttl.
     clock.step(ttl / 12);
     const Guard next = rival.lock("k", {.wait_timeout = 1min, .retry_interval = 5ms, .limit = 1});
     EXPECT_FALSE(guard.held());

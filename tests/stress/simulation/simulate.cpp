@@ -110,8 +110,8 @@ testing::Schedule simulate_simplest(const testing::World& world, std::uint64_t s
                     : simulate_scenario(world, seed, trace);
 }
 
-/// The default allowance for drift is so large that it would hide a lease that is too long by some round trips. This one is
-/// just enough for the clocks of a `World`.
+/// The default allowance for drift is so large that it would hide a lease that is too long by some round trips. This
+/// one is just enough for the clocks of a `World`.
 testing::World world_with_tight_leases() {
     testing::World world;
     world.client.drift_factor = 0.01;

@@ -91,9 +91,9 @@ class LockAdmin {
 
     /// Takes the lock `key` away from all its holders. Returns when it is free, or has gone to its first waiter.
     ///
-    /// **That does not stop their work.** The lock first stays taken for up to 12 s, in which a live guard with the default
-    /// `ttl` notices the loss: see `BreakOptions::notice`. A holder that has come since the start of the call keeps its
-    /// lock.
+    /// **That does not stop their work.** The lock first stays taken for up to 12 s, in which a live guard with the
+    /// default `ttl` notices the loss: see `BreakOptions::notice`. A holder that has come since the start of the call
+    /// keeps its lock.
     ///
     /// Throws an `Error` if too few servers answer. The lock may then be broken or not.
     BreakResult break_lock(std::string_view key) const {

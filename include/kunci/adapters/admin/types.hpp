@@ -138,12 +138,13 @@ struct BreakOptions {
     /// How long a broken lock stays taken, so that its holder can notice the loss before the next one begins. It ends
     /// sooner if the key would have expired. It may be from 0 to 100 years, or `until_lease_ends`.
     ///
-    /// If it is not set, a lock that a guard may hold gets `default_notice`, and any other key gets none. **A guard with a
-    /// longer `ttl` may need a third of that, and one that is cut off notices nothing.** With `until_lease_ends`, the lock
-    /// stays taken for as long as its key had left. That fails for a key without an expiry, and without scripts.
+    /// If it is not set, a lock that a guard may hold gets `default_notice`, and any other key gets none. **A guard
+    /// with a longer `ttl` may need a third of that, and one that is cut off notices nothing.** With
+    /// `until_lease_ends`, the lock stays taken for as long as its key had left. That fails for a key without an
+    /// expiry, and without scripts.
     ///
-    /// During a period above 1.5 s, the lock has the label "being broken". A later break with a shorter period leaves it
-    /// alone, unless that period is 0.
+    /// During a period above 1.5 s, the lock has the label "being broken". A later break with a shorter period leaves
+    /// it alone, unless that period is 0.
     std::optional<TimeSpan> notice = std::nullopt;
     /// A stop request ends the call early. The locks that are broken by then still become free after their notice, and
     /// the others fail with `Errc::cancelled`.

@@ -277,7 +277,8 @@ class Lease {
     /// Until this time the lock is certainly ours.
     [[nodiscard]] TimePoint valid_until() const { return vote().valid_until(nodes_); }
 
-    /// Before this time, a rival may still hold the lock: a server has forgotten it in a restart, and it does not know yet.
+    /// Before this time, a rival may still hold the lock: a server has forgotten it in a restart, and it does not know
+    /// yet.
     [[nodiscard]] TimePoint grace_ends_at() const { return end_of_restart_grace(nodes_, terms_.quorum()); }
 
     /// Until this time `node` certainly holds our token.

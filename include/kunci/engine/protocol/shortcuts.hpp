@@ -58,7 +58,8 @@ class PlainAcquire {
     [[nodiscard]] bool may_be_recalled() const { return limit_.is_last; }
     [[nodiscard]] Command recall_command() const { return LockCommands{key_, token_}.recall(); }
 
-    /// Returns true if `outcome` grants the lock, its server has not just started, and the lease has not run out by `now`.
+    /// Returns true if `outcome` grants the lock, its server has not just started, and the lease has not run out by
+    /// `now`.
     [[nodiscard]] bool is_granted_by(const Outcome& outcome, TimePoint now) {
         granted_at_ = now;
         return outcome.has_reply() && outcome.reply().is(Reply::Kind::status) &&

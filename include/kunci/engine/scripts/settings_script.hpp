@@ -24,8 +24,8 @@ return info:match('\nmaxmemory_policy:([%w-]+)') or ''
     1,
     {Reply::Kind::string, Reply::Kind::integer}};
 
-/// Reads the server's age. It is a script because a proxy may close the connection at a plain INFO. Any reply will do, since
-/// a server that does not tell its age is used all the same.
+/// Reads the server's age. It is a script because a proxy may close the connection at a plain INFO. Any reply will do,
+/// since a server that does not tell its age is used all the same.
 inline constexpr Script server_info{
     R"lua(-- KEYS: a lock, which only leads to its server; or none
 -- returns the section of INFO that has the uptime, or '' if no script may read it

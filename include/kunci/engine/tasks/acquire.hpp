@@ -369,8 +369,9 @@ class Acquire final : protocol::Caller::Owner {
         return m.caller.retry_policy().started - policy_.started;
     }
 
-    /// Gives the grant back, replaces `m`, and returns when to go on. To keep the key would use up its lease, would make
-    /// rivals fail whose wait ends meanwhile, and would keep the forgotten holder of a Redlock from restoring its own.
+    /// Gives the grant back, replaces `m`, and returns when to go on. To keep the key would use up its lease, would
+    /// make rivals fail whose wait ends meanwhile, and would keep the forgotten holder of a Redlock from restoring its
+    /// own.
     [[nodiscard, gnu::cold]] TimePoint begin_anew(const Machines& m) {
         const TimePoint at = protocol::wait::after_restart_grace(
             m.lease.grace_ends_at(), delay_by_restarts(m), !m.lease.refusing_nodes().empty(), now());

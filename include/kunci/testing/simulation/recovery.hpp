@@ -84,8 +84,8 @@ class Recovery {
                longest_silence(link, ttl) + few_round_trips();
     }
 
-    /// Returns true if a guard of `client` must learn of the last restart of `server` within the restart grace. It needs a
-    /// heartbeat that no other fault delays.
+    /// Returns true if a guard of `client` must learn of the last restart of `server` within the restart grace. It
+    /// needs a heartbeat that no other fault delays.
     [[nodiscard]] bool notices_restart_in_time(std::size_t client, std::size_t server, Duration ttl) const {
         const Network::Link& link = link_of(client, server);
         const bool is_refused = Network::refuses_when_down(link, *link.server);
@@ -97,8 +97,8 @@ class Recovery {
         return in_true_time(noticed_by - restarted_at) <= restart_grace;
     }
 
-    /// The same as `noticed_by` for the time by which the guard of a Redlock must have that key again. A quorum must confirm the lock,
-    /// and then the key is claimed.
+    /// The same as `noticed_by` for the time by which the guard of a Redlock must have that key again. A quorum must
+    /// confirm the lock, and then the key is claimed.
     [[nodiscard]] Duration restored_by(std::size_t client, std::size_t server, Duration since,
                                        Duration ttl) const {
         const Duration noticed = noticed_by(client, server, since, ttl);

@@ -37,7 +37,8 @@ namespace kunci::detail::admin {
     return lock.is_shared() && lock.holders->list.size() + lock.holders->reserved + lock.holders->kept > 0;
 }
 
-/// Whether anybody may be at work under `lock`. A waiter whose turn has come is not, but others may have joined its group.
+/// Whether anybody may be at work under `lock`. A waiter whose turn has come is not, but others may have joined its
+/// group.
 [[nodiscard]] inline bool may_be_in_use(const LockStatus& lock) {
     using State = LockStatus::State;
     if (lock.state == State::free || lock.state == State::released) return false;

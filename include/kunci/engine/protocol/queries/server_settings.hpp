@@ -150,8 +150,8 @@ class ServerSettings {
     /// The sentinels take up to 3 s to elect and promote. The guide advises a ttl of three times the result.
     [[nodiscard]] Duration length_of_failover() const { return failover_delay_ + std::chrono::seconds{3}; }
 
-    /// The master may die just before a refresh, and the last retry may fail just before the failover ends. With the default
-    /// allowance for drift, that leaves a little more than half of the ttl.
+    /// The master may die just before a refresh, and the last retry may fail just before the failover ends. With the
+    /// default allowance for drift, that leaves a little more than half of the ttl.
     [[nodiscard]] Duration least_ttl() const {
         if (failover_delay_ <= Duration::zero()) return Duration::zero();
         const LeaseTerms usual{.drift_factor = drift_factor_};

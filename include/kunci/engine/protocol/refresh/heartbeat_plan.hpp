@@ -11,8 +11,8 @@
 
 namespace kunci::detail::protocol {
 
-/// How long a guard lets its server go unchecked. It is the same for any `ttl`, because a rival does not know the `ttl` of
-/// the holder that a restart has forgotten.
+/// How long a guard lets its server go unchecked. It is the same for any `ttl`, because a rival does not know the `ttl`
+/// of the holder that a restart has forgotten.
 inline constexpr Duration heartbeat_interval = std::chrono::seconds{1};
 
 /// Decides which guards of a client get a heartbeat, and when. It uses no clock, thread or socket. Not thread-safe.

@@ -463,7 +463,8 @@ class Pipeline {
         return index >= answered_ && index < pending_.size() && pending_[index].call == &call;
     }
 
-    /// Whether a command is in flight for whose reply no caller waits. A WAIT does not count, nor does the question for the age.
+    /// Whether a command is in flight for whose reply no caller waits. A WAIT does not count, nor does the question for
+    /// the age.
     [[nodiscard]] bool has_abandoned() const noexcept {
         const bool is_asking_age = age_.question() >= first_number_ + answered_;
         const std::size_t own = (replica_wait_.number() ? 1U : 0U) + (is_asking_age ? 1U : 0U);

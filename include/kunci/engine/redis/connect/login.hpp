@@ -80,8 +80,8 @@ inline constexpr std::string_view trying_wait = "WAIT for acknowledged_by";
 /// They go out in one write. If none is needed, nothing is sent.
 class Login {
   public:
-    /// It rejects a server that does not tell its age for `min_uptime`, or refuses the WAIT of `acknowledged_by`. A server
-    /// that sentinels have named must be a master. Throws `std::invalid_argument` if `min_uptime` is negative.
+    /// It rejects a server that does not tell its age for `min_uptime`, or refuses the WAIT of `acknowledged_by`. A
+    /// server that sentinels have named must be a master. Throws `std::invalid_argument` if `min_uptime` is negative.
     explicit Login(const RedisUrl& url, const HiredisOptions& options = {})
         : password_{url.password}, user_{url.user} {
         if (url.has_credentials()) {

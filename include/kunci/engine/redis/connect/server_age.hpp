@@ -36,8 +36,8 @@ namespace kunci::detail::redis {
     return std::chrono::seconds{std::min(*seconds - 1, most)} + time % std::chrono::seconds{1};
 }
 
-/// The age of the server behind one session. A server that has just started may have forgotten locks that are still held.
-/// It uses no clock or socket. Not thread-safe.
+/// The age of the server behind one session. A server that has just started may have forgotten locks that are still
+/// held. It uses no clock or socket. Not thread-safe.
 ///
 /// With `min_uptime`, the login has asked for the age. Otherwise a script asks, in the same write as the first acquire.
 class ServerAge {
@@ -94,8 +94,8 @@ class ServerAge {
 
     // ---- replies --------------------------------------------------------------------------------------
 
-    /// Call with each error reply, and with each other reply unless `is_settled()`. `number`: of its command. Returns the
-    /// `Outcome::restart_grace()` of the reply.
+    /// Call with each error reply, and with each other reply unless `is_settled()`. `number`: of its command. Returns
+    /// the `Outcome::restart_grace()` of the reply.
     [[nodiscard]] Duration note_reply(std::uint64_t number, const Reply& reply, TimePoint now) {
         const bool is_answer = question_ == number;
         if (is_answer) question_.reset();

@@ -351,8 +351,8 @@ class Caller {
         KUNCI_ASSERT(check_invariants());
     }
 
-    /// An error that kunci does not know may pass, as a used-up quota does. So may the refusal of a stale token. A leader
-    /// or a standby must not end for either, unless it has never seen the server work.
+    /// An error that kunci does not know may pass, as a used-up quota does. So may the refusal of a stale token. A
+    /// leader or a standby must not end for either, unless it has never seen the server work.
     [[nodiscard]] bool outlasts(const WaitReport& report) const {
         return report.is_permanent() && policy_.is_unlimited() && owner_.server_has_worked() &&
                (report.verdict().code == Errc::server_refused || report.new_login_may_mend());

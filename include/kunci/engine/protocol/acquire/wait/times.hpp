@@ -21,8 +21,8 @@ inline constexpr Duration moment = std::chrono::milliseconds{50};
 /// The longest pause after a failure, which does not show when the lock becomes free.
 inline constexpr Duration longest_rest = std::chrono::seconds{1};
 
-/// By how much restarts may put off a call. One restart can do so twice, because a server tells its age in whole seconds.
-/// Only a server that keeps crashing needs more.
+/// By how much restarts may put off a call. One restart can do so twice, because a server tells its age in whole
+/// seconds. Only a server that keeps crashing needs more.
 [[nodiscard]] inline Duration longest_delay_by_restarts(const RetryPolicy& policy) {
     return std::max(policy.wait_timeout, 4 * restart_grace);
 }
