@@ -12,6 +12,7 @@
 #include <mutex>
 #include <optional>
 #include <string_view>
+#include <utility>
 
 namespace kunci::detail::tasks {
 
@@ -54,7 +55,7 @@ class DefaultLog {
     };
 
     struct Output {
-        explicit Output(const os::StandardError& standard_error) : file{standard_error} {}
+        explicit Output(os::StandardError standard_error) : file{std::move(standard_error)} {}
 
         const os::StandardError file;
         PerProcess<Throttles> throttles;
