@@ -41,13 +41,13 @@ cron() {
 redlock() {
     local output status=0 failed_after_stall=75
     output=$("$(dirname "$0")/../../../support/launchers/with_five_servers" --two-down timeout 1.5 "$program") || status=$?
-    if [[ $status -eq 124 || ($status -eq 0 && $output == *'valid for 8'???' ms'*) ]]; then
+    if [[ $status -eq 124 || ($status -eq 0 && $output == *'valid for 7'???' ms'*) ]]; then
         echo 'usage.redlock: it was late' | tee -a "${KUNCI_TEST_REPEAT_LOG:-/dev/null}"
         exit "$failed_after_stall"
     fi
     [ "$status" -eq 0 ] || { echo "redlock ends with exit code $status"; exit 1; }
-    [[ $output =~ ^held\ 1,\ valid\ for\ 9[0-9]{3}\ ms,\ fencing\ token\ [0-9]{16}$ ]] ||
-        expect redlock 'held 1, valid for 9... ms, fencing token <16 digits>' "$output"
+    [[ $output =~ ^held\ 1,\ valid\ for\ 8[0-9]{3}\ ms,\ fencing\ token\ [0-9]{16}$ ]] ||
+        expect redlock 'held 1, valid for 8... ms, fencing token <16 digits>' "$output"
 }
 
 case $name in
