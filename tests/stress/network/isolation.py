@@ -16,8 +16,8 @@ class NoNamespaces(Exception):
 
 
 def environment() -> dict[str, str]:
-    """Has none of the user's variables for kunci or for the resolver."""
-    kept = {name: os.environ[name] for name in ("LD_LIBRARY_PATH", "TZ") if name in os.environ}
+    """Has none of the user's variables for kunci or for the resolver, but the switch that all tests run with."""
+    kept = {name: os.environ[name] for name in ("KUNCI_RESTART_GRACE", "LD_LIBRARY_PATH", "TZ") if name in os.environ}
     return {**kept, "PATH": os.environ.get("PATH", os.defpath) + ":/usr/sbin:/sbin"}
 
 
