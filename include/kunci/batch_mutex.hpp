@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/clock.hpp>
-#include <kunci/connection/restart_grace.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/intrusive_list.hpp>
 #include <kunci/detail/printable.hpp>

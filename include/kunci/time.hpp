@@ -120,6 +120,9 @@ namespace detail {
 inline constexpr Duration longest_ttl = std::chrono::hours{24} * 365 * 100;
 /// See `ClientOptions::drift_factor`.
 inline constexpr double default_drift_factor = 0.1;
+/// How long a server must have been up before its grants count. It may have forgotten a holder, who learns of that from
+/// its next heartbeat. The rest is for that holder to connect again, and to check its other locks.
+inline constexpr Duration restart_grace = std::chrono::milliseconds{1500};
 }  // namespace detail
 
 /// Returns `at + d`, clamped to the range of `TimePoint`.
@@ -135,5 +138,17 @@ inline constexpr double default_drift_factor = 0.1;
     if (start < TimePoint{} && end > TimePoint::max() + start.time_since_epoch()) return Duration::max();
     return end - start;
 }
+
+namespace detail {
+/// Returns the end of a wait that spans several acquires. The time for which a restart grace has put off the acquires
+/// of its client, until `put_off_until`, does not count. A single try stays one.
+[[nodiscard]] constexpr TimePoint end_of_wait(TimePoint began_at, TimePoint planned_end,
+                                              TimePoint put_off_until) {
+    if (planned_end <= began_at) return planned_end;
+    constexpr Duration longest = 2 * restart_grace;
+    const Duration delay = saturating_until(began_at, put_off_until);
+    return saturating_add(planned_end, delay < longest ? delay : longest);
+}
+}  // namespace detail
 
 }  // namespace kunci

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/connection/restart_grace.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/errc.hpp>

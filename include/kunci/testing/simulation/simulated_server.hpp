@@ -2,7 +2,6 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/connection/restart_grace.hpp>
 #include <kunci/testing/model_redis.hpp>
 #include <kunci/testing/simulation/simulated_clock.hpp>
 #include <kunci/testing/simulation/timeline.hpp>

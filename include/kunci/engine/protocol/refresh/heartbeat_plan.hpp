@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/connection/restart_grace.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

@@ -3,7 +3,6 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/error_phrases.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/connection/restart_grace.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/connection/server_info.hpp>
 #include <kunci/detail/assert.hpp>

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/connection/restart_grace.hpp>
 #include <kunci/detail/jitter.hpp>
 #include <kunci/engine/protocol/acquire/gaps/gap_rules.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
