@@ -59,8 +59,8 @@ struct HiredisOptions {
     /// A server that restarts without its data has forgotten locks that are still valid, and would grant them
     /// again. Without this option, a grant waits until the server is 1.5 s old. That is enough for a guard that reaches
     /// the server, but not for a `LockToken`, or for a holder that is cut off. To cover those too, set this to the
-    /// longest life of a key of any client of that server: `LockOptions::ttl` plus `LockOptions::lock_delay`, or
-    /// `LockOptions::hold_at_least` if that is longer.
+    /// longest life of a lock of any client of that server: `LockOptions::ttl` plus `LockOptions::lock_delay`, or
+    /// `LockOptions::hold_at_least` if that is longer. Do not count the keys that only record a job's last run.
     ///
     /// Until then, commands fail with `Errc::too_young`, which is retried like any temporary error. Only refreshes
     /// and releases pass, so a lock survives a restart that keeps its key.
