@@ -364,8 +364,28 @@ class RedisUrlParser {
 ///
 /// The connection strings of other clients are accepted if they are unambiguous: Azure's
 /// `host:6380,password=...,ssl=True`, a `redis-cli` command line, a URL with the password, TLS or the db in its query,
-/// schemes such as `tls://` and `redis-sentinel://`, and a single line `NAME="URL"`. For any other string, the message
-/// has the URL to write, or its pattern. A parameter for the db must not be empty.
+/// schemes such as `tls://` and `redis-sentinel://`, and a single line `NAME="URL"`. In Azure's form, the timeouts are
+/// ignored, and the default port with TLS is 6380. In a query, a '+' is a plus sign and not a blank. An empty db, as in
+/// `defaultDatabase=` or `?db=`, is refused, since a variable may have had no value.
+///
+/// These strings are refused with the URL to write instead. It has the same db, user and TLS, and `PASSWORD` in place
+/// of the password. Check or add what stands behind the colon:
+/// - Celery's `sentinel://a;sentinel://b`: the master's name, and TLS if Celery's transport options set it.
+/// - `redis+sentinel://a/2?master_name=name`: that the number is the db.
+/// - `host:6380,password=...` without `ssl`: whether to use TLS.
+/// - A REST URL, `https://...`: the Redis password.
+/// - A parameter such as `socket_timeout` or `ssl_ca_certs`: the option of kunci that replaces it.
+///
+/// These are refused with the cause, and at most the pattern of a URL:
+/// - A list of hosts, such as `redis://a,b`, which may be sentinels, a cluster or the servers of a Redlock.
+/// - A string with an unknown parameter, since that may select the db or TLS.
+/// - Symfony's `redis:?host[a]&host[b]` and `redis:///run/redis.sock/2`.
+/// - A `.env` file with several variables, or with parts such as `REDIS_HOST`.
+/// - A `redis-cli` line with an unknown flag, or behind `REDISCLI_AUTH=`.
+/// - Shell escapes, and variables such as `${HOST}`.
+///
+/// If a refused string has a sign of Sentinel, such as a master's name or the port 26379, the message also shows the
+/// form `redis+sentinel://`.
 ///
 /// The hosts of a Sentinel URL are the sentinels: at most 16, with the default port 26379. User and password
 /// are for the master. See `HiredisOptions::sentinel_password`.
