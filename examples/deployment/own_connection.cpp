@@ -113,7 +113,6 @@ class BareConnection {
   public:
     BareConnection(std::string host, std::string port) : host_{std::move(host)}, port_{std::move(port)} {}
 
-    // [execute]
     kunci::Outcome execute(const kunci::Command& command, kunci::Deadline deadline) {
         const Socket socket{host_, port_, deadline};
         if (!socket.connected()) {
@@ -128,7 +127,6 @@ class BareConnection {
         }
         return kunci::Fault::maybe_executed(host_ + ": no answer in time");
     }
-    // [/execute]
 
   private:
     std::string host_;
