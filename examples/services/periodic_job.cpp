@@ -41,7 +41,7 @@ void send_digests(const std::stop_token& shutdown, kunci::LockOperations& locks,
 /// Each instance calls this on a thread of its own. It returns when `shutdown` stops.
 void send_invoices_at_night(const std::stop_token& shutdown, kunci::LockOperations& locks,
                             const std::function<bool(const std::stop_token&)>& send) {
-    const on_the_clock::Job job{.key = "invoices", .period = 24h, .offset = 2h + 30min, .work = send};
+    on_the_clock::Job job{.key = "invoices", .period = 24h, .offset = 2h + 30min, .work = send};
     std::mutex mutex;
     std::unique_lock lock{mutex};
     std::condition_variable_any timer;

@@ -1,6 +1,8 @@
 // The guide's job on the clock, on a real server. The tests say what time it is.
 #include "../../../examples/services/on_the_clock.hpp"
 
+#include <kunci/admin.hpp>
+
 #include "support/locks_on_redis.hpp"
 #include "support/process_facts.hpp"
 
@@ -27,7 +29,7 @@ class OnTheClock : public ::testing::Test {
     /// Fires the timer of an instance whose clock shows `time` after midnight. Returns whether the work has run.
     [[nodiscard]] bool runs_at(std::chrono::minutes time, std::chrono::hours period = 24h) {
         bool has_run = false;
-        const Job job{"job", period, 2h + 30min, [&](const std::stop_token&) { return has_run = true; }};
+        Job job{"job", period, 2h + 30min, [&](const std::stop_token&) { return has_run = true; }};
         run_if_due(locks_, job, {}, midnight + time);
         return has_run;
     }
@@ -67,6 +69,28 @@ TEST_F(OnTheClock, is_paused_while_its_lock_is_held) {
     EXPECT_TRUE(runs_at(4h));
 }
 
+TEST_F(OnTheClock,
+       is_not_repeated_after_a_flush_by_an_instance_that_has_only_seen_the_run_or_by_a_later_one) {
+    ASSERT_TRUE(runs_at(3h));
+    int runs = 0;
+    Job job{"job", 24h, 2h + 30min, [&](const std::stop_token&) { return ++runs > 0; }};
+    run_if_due(locks_, job, {}, midnight + 4h);
+    server_.cli({"FLUSHALL"});
+    run_if_due(locks_, job, {}, midnight + 5h);
+    EXPECT_EQ(runs, 0);
+    EXPECT_FALSE(runs_at(6h));
+}
+
+TEST_F(OnTheClock, is_not_repeated_after_a_break_of_the_locks_of_the_machine_that_has_run_it) {
+    Locks dead = client(server_, {.operation_timeout = 10s, .label = "web-3:4711"});
+    Job job{"job", 24h, 2h + 30min, [](const std::stop_token&) { return true; }};
+    run_if_due(dead, job, {}, midnight + 3h);
+    static_cast<void>(dead.acquire("checkout"));
+    const LockAdmin admin{server_.url(), unhurried};
+    EXPECT_EQ(admin.break_locks(admin.select({.label_prefix = "web-3:"}).locks, {.notice = 0s}).size(), 1U);
+    EXPECT_FALSE(runs_at(4h));
+}
+
 #if KUNCI_TEST_CHILDREN_CAN_HAVE_THREADS()
 /// The life of a process that ends on SIGTERM. Each run notes its process, and only the third run finishes.
 [[noreturn]] void serve(const RedisServer& server) noexcept {
@@ -82,9 +106,10 @@ TEST_F(OnTheClock, is_paused_while_its_lock_is_held) {
                 if (server.cli({"RPUSH", "runs", std::to_string(::getpid())}) == "3") return true;
                 return !poll_until([&] { return stop.stop_requested(); }, 60s);
             };
+            Job job{"job", 24h, 0h, work};
             const auto fire = [&] {
                 server.cli({"INCR", "timers"});
-                run_if_due(locks, {"job", 24h, 0h, work}, {.ttl = 2s, .cancel = shutdown}, midnight);
+                run_if_due(locks, job, {.ttl = 2s, .cancel = shutdown}, midnight);
                 return shutdown.stop_requested();
             };
             try {
