@@ -33,6 +33,7 @@
 namespace kunci {
 
 namespace detail {
+class JobRecord;
 class PeriodicJob;
 }  // namespace detail
 
@@ -382,6 +383,7 @@ class LockOperations {
   private:
     friend class BatchMutex;
     friend class DistributedMutex;
+    friend class detail::JobRecord;
     friend class detail::PeriodicJob;
 
     using IfHeld = detail::IfHeld;

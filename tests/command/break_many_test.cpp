@@ -61,8 +61,10 @@ TEST_F(BreakMany, leaves_the_record_of_run_every_to_a_break_of_that_one_key) {
     EXPECT_EQ(break_at_once({"--all"}).exit_code, 0);
     EXPECT_EQ(server_.cli({"EXISTS", "lock:digest@kunci-next-run"}), "1");
     const std::size_t writes = server_.executed("set");
-    EXPECT_EQ(kunci_on(server_, {"break", "digest@kunci-next-run", "--yes"}).err, "");
-    EXPECT_EQ(server_.executed("set"), writes) << "nobody would hear a notice";
+    const Result result = kunci_on(server_, {"break", "digest@kunci-next-run", "--yes"});
+    EXPECT_EQ(result.err, "");
+    EXPECT_PRED2(contains, result.out, "runs the job within a minute");
+    EXPECT_EQ(server_.executed("set"), writes + 1) << "only the request: nobody would hear a notice";
     EXPECT_EQ(server_.cli({"EXISTS", "lock:digest@kunci-next-run"}), "0");
 }
 

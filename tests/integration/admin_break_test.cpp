@@ -280,6 +280,22 @@ TEST_F(AdminBreak, gives_no_default_notice_to_the_record_of_a_periodic_job) {
     EXPECT_TRUE(is_broken_at_once(admin_.break_lock("digest@kunci-next-run")));
 }
 
+TEST_F(AdminBreak, leaves_a_request_for_a_run_that_is_no_lock_and_outlasts_the_record) {
+    static_cast<void>(locks_.acquire("digest@kunci-next-run", {.ttl = 1h}));
+    ASSERT_TRUE(admin_.break_lock("digest@kunci-next-run"));
+    EXPECT_GT(admin_.status("digest@kunci-run-now").time_left, 50min);
+    EXPECT_TRUE(admin_.list().locks.empty());
+}
+
+TEST_F(AdminBreak, keeps_the_record_of_a_periodic_job_if_it_may_not_request_a_run) {
+    static_cast<void>(locks_.acquire("digest@kunci-next-run", {.ttl = 1h}));
+    const AclUser user{server_, "ops", {"on", ">secret", "+@all", "~lock:*-next-run"}};
+    const LockAdmin admin{scheme() + "ops:secret@127.0.0.1:" + std::to_string(server_.port()), unhurried};
+    EXPECT_EQ(thrown_by([&] { static_cast<void>(admin.break_lock("digest@kunci-next-run")); }).code(),
+              Errc::acl_denied);
+    EXPECT_TRUE(locks_.holders("digest@kunci-next-run").locked);
+}
+
 TEST_F(AdminBreak, neither_shortens_nor_prolongs_the_default_notice_of_an_earlier_break) {
     static_cast<void>(locks_.acquire("k"));
     const TimePoint begun = SteadyClock::now();

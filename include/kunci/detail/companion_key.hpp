@@ -90,6 +90,11 @@ using CompanionKey = SmallBytes<96>;
 /// name in it, because it lies among the names of users' locks.
 inline constexpr std::string_view next_run_suffix = "@kunci-next-run";
 
+/// Behind the same key, this names a request for an early run, and that is its value after a break of the record. The
+/// request tells a record that was removed on purpose from one that Redis has lost.
+inline constexpr std::string_view run_request_suffix = "@kunci-run-now";
+inline constexpr std::string_view run_request_token = "00000000000000000000000000000002/run requested";
+
 /// Returns the key that stores the last fencing token of a lock.
 [[nodiscard]] inline CompanionKey fencing_counter(std::string_view lock_key) {
     return companion_key("fence:", lock_key);

@@ -1,15 +1,14 @@
 #pragma once
 
-#include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/error.hpp>
+#include <kunci/impl/job_record.hpp>
 #include <kunci/impl/locked_work.hpp>
 #include <kunci/impl/mutex_options.hpp>
 #include <kunci/impl/waiting_thread.hpp>
 #include <kunci/lock_guard.hpp>
-#include <kunci/lock_holders.hpp>
 #include <kunci/lock_operations.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
@@ -29,8 +28,7 @@ namespace kunci::detail {
 
 /// Runs a job of `run_every` when it is due, on one thread.
 ///
-/// Each run begins by writing the job's *record*: a lock that lasts for the period, and that nobody releases. So the
-/// server's expiry is the timer. Between two runs, no process holds a lock, and each only reads the record's time left.
+/// Between two runs, no process holds a lock, and each only reads the time left of the `JobRecord`.
 ///
 /// When there is no record, each process tries the job's lock, and does not wait in its queue. A waiter would cost
 /// commands for the whole run, and would begin a second run at once if the server lost its keys.
@@ -40,20 +38,12 @@ class PeriodicJob {
     PeriodicJob(LockOperations& locks, std::string_view key, TimeSpan period, const LockOptions& options)
         : locks_{locks},
           key_{key},
-          record_{std::string{key}.append(next_run_suffix)},
-          period_{period.value()},
+          period_{checked(key, period.value(), options)},
+          record_{locks, key, period_, options.ttl},
           options_{options},
           thread_{locks.clock(), key, options.cancel} {
-        const auto refuse = [key](const char* why) {
-            throw std::invalid_argument("kunci: run_every of " + printable(key) + ' ' + why);
-        };
-        if (!is_exclusive(options)) refuse("takes no shared or limit: its runs must not overlap");
-        if (options.hold_at_least != TimeSpan{})
-            refuse("takes no hold_at_least: the period keeps its runs apart");
-        if (period_ < shortest_period || period_ > longest_ttl)
-            refuse("needs a period from 10 ms to 100 years");
         locks_.validate(key, options);
-        locks_.validate(record_, {.ttl = record_ttl()});
+        record_.validate();
         options_.wait_timeout = TimeSpan::max();
     }
 
@@ -63,19 +53,16 @@ class PeriodicJob {
         while (std::optional<LockGuard> guard = lock_when_due()) {
             // The work gets only a const guard, so serve_term may treat it as work that cannot release the lock.
             const auto run_once = [&](const std::stop_token& stop) {
-                if (begin_run(stop)) static_cast<void>(call_work(work, stop, std::as_const(*guard)));
+                if (begin_run(*guard, stop)) static_cast<void>(call_work(work, stop, std::as_const(*guard)));
             };
             LockOperations::serve_term(*guard, options_.cancel, run_once);
         }
     }
 
   private:
-    static constexpr Duration shortest_period = std::chrono::milliseconds{10};
     static constexpr Duration longest_first_pause = std::chrono::seconds{1};
-    /// A record can end early: an operator deletes it, or it is what a failed write has left for a moment.
+    /// A record can end early: Redis loses it, an operator breaks it, or it is what a failed write has left.
     static constexpr std::chrono::milliseconds longest_sleep = std::chrono::minutes{1};
-    /// Redis keeps a key during the millisecond in which its time left is 0.
-    static constexpr std::chrono::milliseconds last_millisecond{1};
     /// If so many have had the lock without a record, other work keeps it busy, and tries could fail for ever. Two may
     /// be a long run, and the next run in the moment before it writes its record.
     static constexpr int holders_before_queueing = 3;
@@ -90,6 +77,19 @@ class PeriodicJob {
         int holders = 0;
         std::string last_holder = {};  // its digest
     };
+
+    /// Returns `period`, or throws `std::invalid_argument`.
+    [[nodiscard]] static Duration checked(std::string_view key, Duration period, const LockOptions& options) {
+        const auto refuse = [key](const char* why) {
+            throw std::invalid_argument("kunci: run_every of " + printable(key) + ' ' + why);
+        };
+        if (!is_exclusive(options)) refuse("takes no shared or limit: its runs must not overlap");
+        if (options.hold_at_least != TimeSpan{})
+            refuse("takes no hold_at_least: the period keeps its runs apart");
+        if (period < JobRecord::shortest_period || period > longest_ttl)
+            refuse("needs a period from 10 ms to 100 years");
+        return period;
+    }
 
     /// Returns the job's lock when a run may be due, and nothing once the job is cancelled.
     [[nodiscard]] std::optional<LockGuard> lock_when_due() try {
@@ -129,10 +129,11 @@ class PeriodicJob {
     void sleep_until_due() {
         sleep(overdue_.pause);
         while (!options_.cancel.stop_requested()) {
-            const std::optional<Duration> left = read_time_left();
+            // After a failure, the try of the job's lock reports it, and knows whether it will pass.
+            const auto left = record_.read_time_left(options_.cancel);
             if (!left) return;
             overdue_ = {};
-            sleep(*left);
+            sleep(sleep_for_record(*left));
         }
     }
 
@@ -146,21 +147,14 @@ class PeriodicJob {
         if (!holder->empty()) overdue_.last_holder = *holder;
     }
 
-    /// Writes the record, unless another process has been quicker. Returns true if the work is to run now. Throws an
-    /// `Error` that waiting cannot cure. REQUIRES: this thread holds the job's lock, and `stop` is the work's token.
-    [[nodiscard]] bool begin_run(const std::stop_token& stop) try {
+    /// Returns true if the work is to run now. Throws an `Error` that waiting cannot cure. REQUIRES: `guard` holds the
+    /// job's lock, and `stop` is the work's token.
+    [[nodiscard]] bool begin_run(const LockGuard& guard, const std::stop_token& stop) try {
         overdue_ = {.pause = first_pause()};
-        LockToken record =
-            locks_.acquire(record_, {.ttl = record_ttl(), .cancel = stop, .label = options_.label});
-        if (stop.stop_requested()) {
-            static_cast<void>(locks_.release(record));  // so that another process makes this run
-            return false;
-        }
-        overdue_ = {};
-        return true;
-    } catch (const LockAcquisitionFailed& refusal) {
-        if (const auto left = refusal.holder_ttl()) overdue_.pause = sleep_for_record(*left);
-        return false;
+        const JobRecord::Claim claim = record_.claim_run(label_of(guard.token().token()), stop);
+        if (claim.is_granted) overdue_ = {};
+        if (claim.time_left) overdue_.pause = sleep_for_record(*claim.time_left);
+        return claim.is_granted;
     } catch (const Error& error) {
         // The next try of the job's lock knows whether a refused login will pass.
         if (is_permanent(error.errc()) && !is_refused_login(error.errc())) throw;
@@ -172,27 +166,16 @@ class PeriodicJob {
     /// A pause of a whole period could miss the record of the next run.
     void back_off() { overdue_.pause = std::min({2 * overdue_.pause, period_ / 2, Duration{longest_sleep}}); }
 
-    /// Returns how long to sleep before the next read. Empty if there is no record, and after a failure: the try of the
-    /// job's lock then reports the failure, and knows whether it will pass.
-    [[nodiscard]] std::optional<Duration> read_time_left() const {
-        std::error_code error;
-        const std::optional<LockHolders> record = locks_.engine_->holders(record_, options_.cancel, &error);
-        if (!record || record->list.empty()) return std::nullopt;
-        return sleep_for_record(record->list.front().time_left);
-    }
-
     [[nodiscard]] static Duration sleep_for_record(std::chrono::milliseconds time_left) {
-        return std::min(time_left, longest_sleep - last_millisecond) + last_millisecond;
+        return std::min(time_left, longest_sleep - JobRecord::last_millisecond) + JobRecord::last_millisecond;
     }
-
-    [[nodiscard]] Duration record_ttl() const { return period_ - last_millisecond; }
 
     void sleep(Duration time) { thread_.sleep_until(saturating_add(locks_.now(), time)); }
 
     LockOperations& locks_;
     const std::string key_;
-    const std::string record_;
     const Duration period_;
+    JobRecord record_;
     LockOptions options_;
     WaitingThread thread_;
     Overdue overdue_;

@@ -12,6 +12,7 @@
 
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <functional>
@@ -200,6 +201,35 @@ TEST_F(PeriodicJobs, keep_their_period_when_a_server_of_a_redlock_restarts_empty
     const auto second = instance(later, 1500ms);
     ASSERT_TRUE(runs_reach(runs() + 1));
     expect_a_period_for_each_run(1500ms);
+}
+
+// In the next tests the record goes during a run, since an instance looks at once after that, and else in a minute.
+TEST_F(PeriodicJobs, are_not_repeated_when_the_server_restarts_empty) {
+    RedisServer server;
+    Locks locks = client(server);
+    std::atomic<bool> has_restarted = false;
+    auto only = instance(locks, 1h, [&](const std::stop_token&) {
+        if (runs() == 1) server.restart();
+        has_restarted = true;
+    });
+    ASSERT_TRUE(poll_until([&] { return has_restarted.load(); }, 20s));
+    ASSERT_TRUE(poll_until([&] { return locks.holders("job@kunci-next-run").locked; }, 20s));
+    ASSERT_TRUE(gone(server, "lock:job", 10s));
+    only = {};
+    EXPECT_EQ(runs(), 1U);
+}
+
+TEST_F(PeriodicJobs, run_again_after_a_break_of_their_record_on_a_redlock_with_a_server_down) {
+    const hand_off::ThreeNodes nodes;
+    auto locks = nodes.client();
+    const LockAdmin admin{nodes.urls(), unhurried};
+    nodes[0].kill();
+    const auto only = instance(
+        locks, 1h,
+        [&](const std::stop_token&) { EXPECT_TRUE(runs() > 1 || admin.break_lock("job@kunci-next-run")); },
+        30s);
+    ASSERT_TRUE(runs_reach(2));
+    EXPECT_FALSE(locks.holders("job@kunci-run-now").locked);
 }
 
 TEST_F(PeriodicJobs, go_on_after_a_failover_by_sentinel) {

@@ -26,6 +26,7 @@ using namespace std::chrono_literals;
 using Minutes = std::vector<long>;
 
 constexpr const char* record = "lock:job@kunci-next-run";
+constexpr const char* request = "lock:job@kunci-run-now";
 
 /// Refuses `holders()`, as a server without scripts does.
 struct WithoutHolders {
@@ -73,6 +74,13 @@ class RunEvery : public ::testing::Test {
     [[nodiscard]] Minutes runs() const {
         const std::lock_guard lock{mutex_};
         return runs_;
+    }
+
+    /// Does what `kunci break` does.
+    void break_record() {
+        bench_.server.command(
+            {"SET", request, kunci::detail::run_request_token, "PX", std::to_string(bench_.pttl(record))});
+        bench_.server.command({"DEL", record});
     }
 
     void pass(TimeSpan time) { ASSERT_TRUE(bench_.clock.advance_in_steps(time)); }
@@ -211,12 +219,85 @@ TEST_F(RunEvery, stops_a_run_that_has_lost_its_lock_and_does_not_repeat_it) {
     EXPECT_EQ(runs(), (Minutes{0, 60}));
 }
 
-TEST_F(RunEvery, runs_within_a_minute_after_its_record_is_deleted) {
+TEST_F(RunEvery, restores_a_lost_record_with_its_time_and_label_in_an_instance_that_has_only_read_it) {
+    static_cast<void>(bench_.stranger.acquire("job@kunci-next-run", {.ttl = 40min, .label = "web-1"}));
     start(bench_.locks);
     pass(10min + 30s);
     bench_.server.command({"DEL", record});
-    pass(62min);
+    pass(30s);
+    EXPECT_EQ(bench_.pttl(record), 29 * 60'000);
+    EXPECT_EQ(label_of(bench_.server.command({"GET", record}).text()), "web-1");
+    pass(30min);
+    EXPECT_EQ(runs(), Minutes{40});
+}
+
+TEST_F(RunEvery, remembers_when_it_is_due_through_an_outage_after_which_the_record_is_gone) {
+    start(bench_.locks);
+    pass(10min);
+    bench_.faults.cut_link();
+    bench_.server.command({"DEL", record});
+    pass(5min);
+    bench_.faults.mend_link();
+    pass(50min);
+    EXPECT_EQ(runs(), (Minutes{0, 60}));
+}
+
+TEST_F(RunEvery, restores_a_record_that_is_lost_during_its_run) {
+    start(bench_.locks, [&](const std::stop_token&) { bench_.server.command({"DEL", record}); });
+    pass(61min);
+    EXPECT_EQ(runs(), (Minutes{0, 60}));
+}
+
+TEST_F(RunEvery, restores_a_record_for_no_longer_than_its_own_period) {
+    bench_.server.command({"SET", record, std::string(32, 'b')});
+    start(bench_.locks);
+    bench_.server.command({"DEL", record});
+    pass(61min);
+    EXPECT_EQ(runs().size(), 1U);
+}
+
+TEST_F(RunEvery, runs_once_within_a_minute_after_a_break_and_not_again_after_a_loss) {
+    start(bench_.locks);
+    start(bench_.stranger);
+    pass(10min + 30s);
+    break_record();
+    pass(2min);
+    EXPECT_FALSE(bench_.exists(request));
+    bench_.server.command({"DEL", record});
+    pass(60min);
     EXPECT_EQ(runs(), (Minutes{0, 11, 71}));
+}
+
+TEST_F(RunEvery, obeys_a_break_during_a_long_run_when_that_ends) {
+    start(bench_.locks, [&](const std::stop_token& stop) {
+        if (runs().size() == 1) work_for(20min, stop);
+    });
+    break_record();
+    pass(21min);
+    EXPECT_EQ(runs(), (Minutes{0, 20}));
+}
+
+TEST_F(RunEvery, tells_a_loss_from_a_break_if_it_cannot_read_the_record) {
+    DistributedLock locks{WithoutHolders{bench_.server.connect()}, bench_.clock};
+    start(locks);
+    bench_.server.command({"DEL", record});
+    pass(10min + 30s);
+    break_record();
+    pass(2min);
+    instances_.clear();
+    EXPECT_EQ(runs(), (Minutes{0, 11}));
+}
+
+TEST_F(RunEvery, skips_no_run_for_a_record_that_a_failed_write_has_left_for_a_while) {
+    bench_.faults.delay(0s, {.command = "SET"});  // that of the job's lock
+    bench_.faults.reply(Reply::error("ERR the proxy has lost the reply"), {.command = "SET"});
+    start(bench_.locks);
+    bench_.server.command({"SET", record, std::string(32, 'b'), "EX", "3600"});
+    start(bench_.stranger);
+    pass(10s);
+    bench_.server.command({"DEL", record});
+    pass(3min);
+    EXPECT_EQ(runs(), Minutes{1});
 }
 
 TEST_F(RunEvery, outlasts_an_outage_at_the_time_of_a_run) {

@@ -105,10 +105,12 @@ class Breaker {
         std::vector<Replacement> replacements;
         std::vector<Break*> replaced;
         for (std::size_t i = 0; i < some.size(); ++i) {
-            if (std::optional<Replacement> replacement = plan(some[i], locks[i])) {
-                replacements.push_back(*std::move(replacement));
-                replaced.push_back(&some[i]);
-            }
+            std::optional<Replacement> replacement = plan(some[i], locks[i]);
+            if (replacement && locks[i].lock_key.ends_with(next_run_suffix))
+                some[i].errors = request_run(locks[i]);
+            if (!replacement || !some[i].errors.empty()) continue;
+            replacements.push_back(*std::move(replacement));
+            replaced.push_back(&some[i]);
         }
         replace_keys(servers_, replacements);
         for (std::size_t i = 0; i < replaced.size(); ++i) settle(*replaced[i], replacements[i]);
@@ -131,6 +133,26 @@ class Breaker {
                                 : is_foreign     ? BreakResult::Outcome::not_a_lock
                                                  : BreakResult::Outcome::changed_hands;
         return std::nullopt;
+    }
+
+    /// Keeps the processes of `run_every` from restoring `record`, for as long as they may remember it: one of them may
+    /// be in a long run. Returns the errors if no quorum has the request.
+    [[nodiscard]] std::vector<Error> request_run(const Reading& record) const {
+        using std::chrono::milliseconds;
+        std::string key = record.lock_key;
+        key.replace(key.size() - next_run_suffix.size(), next_run_suffix.size(), run_request_suffix);
+        const milliseconds ttl = std::clamp(record.longest_time_left, milliseconds{1},
+                                            std::chrono::floor<milliseconds>(longest_ttl));
+        const std::vector<Outcomes> outcomes =
+            servers_.ask({Command{"SET"}.add_key(key).add(run_request_token).add("PX").add(ttl.count())},
+                         haste_of_break());
+        std::vector<Error> errors;
+        for (std::size_t server = 0; server < servers_.size(); ++server) {
+            if (const auto error = servers_.error_in(server, outcomes[server].of_commands.front()))
+                errors.push_back(*error);
+        }
+        if (!servers_.lack_quorum(errors)) errors.clear();
+        return errors;
     }
 
     /// A long notice period of an earlier break runs to its end, unless the caller wants none at all.

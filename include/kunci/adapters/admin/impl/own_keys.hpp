@@ -46,7 +46,7 @@ inline constexpr std::string_view long_notice_mark = "00000000000000000000000000
     constexpr std::array<std::string_view, 7> prefixes{
         "fence:", "fenced:", "fenced-value:", history_prefix, "waiters:", "waiters-order:", "waiters-alive:"};
     return key.ends_with(last_runs_suffix) || key.ends_with(next_run_suffix) ||
-           std::ranges::any_of(prefixes, is_companion);
+           key.ends_with(run_request_suffix) || std::ranges::any_of(prefixes, is_companion);
 }
 
 }  // namespace kunci::detail::admin
