@@ -15,7 +15,7 @@ using namespace std::chrono_literals;
 namespace {
 
 // [who]
-/// For a status page. Each instance has its name as its `ClientOptions::label`.
+/// For a status page. The label is HOST:PID, unless the instance has set `ClientOptions::label`.
 std::string who_leads(kunci::LockOperations& locks) {
     const kunci::LockHolders holders = locks.holders("leader");
     return holders.list.empty() ? "nobody" : holders.list.front().label;

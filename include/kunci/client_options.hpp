@@ -10,6 +10,11 @@
 
 namespace kunci {
 
+namespace detail {
+/// The `ClientOptions::label` that stands for `label_of_this_process()`.
+inline constexpr const char* host_and_process = "HOST:PID";
+}  // namespace detail
+
 /// The options that apply to all locks of one lock client. Set them with designated initialisers:
 /// `{.key_prefix = "app:", .label = "worker-3"}`.
 struct ClientOptions {
@@ -33,10 +38,14 @@ struct ClientOptions {
     /// - An attempt to acquire on a `Redlock` takes at most `ttl / 4` or 50 ms, whichever is longer.
     TimeSpan operation_timeout = std::chrono::seconds{1};
 
-    /// Identifies this client as the holder of a lock, for example by host and process. The label is stored
-    /// in the value of the lock key, where `label_of()` finds it, so it must not be a secret. It may have up
-    /// to 200 bytes, and no control characters. `LockOptions::label` replaces it for one lock.
-    std::string label = {};
+    /// Identifies this client as the holder of a lock. The label is stored in the value of the lock key, where
+    /// `label_of()` finds it, so it must not be a secret. It may have up to 200 bytes, and no control characters.
+    /// `LockOptions::label` replaces it for one lock. If it is empty, the locks have no label.
+    ///
+    /// The default is the text "HOST:PID". With that, each guard has the host's name and the process ID, such as
+    /// "web-3:4711". A lock from `acquire()` then has no label, since its `LockToken` may be meant to outlive the
+    /// process. Nor has a lock of a client with a `testing::ManualClock`.
+    std::string label = detail::host_and_process;
 
     /// Receives the events of this client's locks. It must outlive the client and its guards. Without one, the client
     /// writes a line to the standard error for a loss that no call reports, and for an endless wait during an outage.

@@ -123,6 +123,10 @@ class Clock {
         return std::chrono::system_clock::now().time_since_epoch();
     }
 
+    /// Returns true for a clock of tests. Their results must not depend on the host and the process, so a client with
+    /// such a clock gives its guards no default label.
+    [[nodiscard]] virtual bool is_for_tests() const noexcept { return false; }
+
     /// Sleeps until `wakeup` is signalled or the time is `until`. It may return early. If the machine is
     /// suspended meanwhile, it may return late by the length of the suspension.
     virtual void sleep_until(Wakeup& wakeup, TimePoint until) = 0;

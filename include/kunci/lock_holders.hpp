@@ -11,7 +11,8 @@ namespace kunci {
 
 /// One holder of a lock, without its token. Value type; not thread-safe.
 struct LockHolder {
-    /// Its `LockOptions::label`, or else its `ClientOptions::label`. Empty if it has neither.
+    /// Its `LockOptions::label`, or else its `ClientOptions::label`: for a guard, by default such as "web-3:4711".
+    /// Empty if it has none.
     std::string label = {};
     /// How long it keeps the lock without a refresh, `LockOptions::lock_delay` included. It is
     /// `std::chrono::milliseconds::max()` if the key never expires.

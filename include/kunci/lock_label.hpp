@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/detail/assert.hpp>
+#include <kunci/detail/token_kind.hpp>
 
 #include <array>
 #include <concepts>
@@ -31,7 +32,7 @@ class LockLabel {
         const std::string_view view = text;
         if (view.size() > max_size) refuse();
         for (const char each : view) {
-            if (is_control(each)) refuse();
+            if (detail::is_ascii_control(each)) refuse();
             bytes_[size_++] = each;
         }
     }
@@ -63,10 +64,6 @@ class LockLabel {
         throw std::invalid_argument("kunci: label must have at most 200 bytes, and no control characters");
     }
 
-    [[nodiscard]] static constexpr bool is_control(char byte) noexcept {
-        return static_cast<unsigned char>(byte) < ' ' || byte == '\x7F';
-    }
-
     /// Returns where the UTF-8 character begins that has the byte at `index`. In other text, it may return `index`.
     [[nodiscard]] static constexpr std::size_t start_of_character(std::string_view text,
                                                                   std::size_t index) noexcept {
@@ -80,7 +77,7 @@ class LockLabel {
 
     constexpr void append_blanking(std::string_view text) noexcept {
         KUNCI_ASSERT(text.size() <= max_size - size_);
-        for (const char each : text) bytes_[size_++] = is_control(each) ? ' ' : each;
+        for (const char each : text) bytes_[size_++] = detail::is_ascii_control(each) ? ' ' : each;
     }
 
     // No `std::string`, so that a label can be a constant, and options are copied without an allocation.

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/detail/random_bytes.hpp>
-#include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/token_state/known_token.hpp>
 #include <kunci/fencing_token.hpp>
@@ -64,7 +63,7 @@ class LockToken {
     friend detail::TokenAccess;
 
     LockKey key_;
-    detail::SmallBytes<40> token_;
+    detail::TokenBytes token_;
     detail::KnownToken known_;
 };
 

@@ -72,9 +72,10 @@ struct Holding {
 };
 
 /// Many locks of one client. With its default options, commands time out while the server is stopped.
+/// They have no label, so that their memory does not depend on the name of the host.
 class Stock {
   public:
-    explicit Stock(int port) : locks_{context_.get_executor(), hiredis_to(port)} {}
+    explicit Stock(int port) : locks_{context_.get_executor(), hiredis_to(port), {.label = ""}} {}
 
     Seconds take(std::size_t count, Duration spread = {}) {
         guards_ = std::vector<AsyncLockGuard>(count);

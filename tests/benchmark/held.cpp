@@ -70,7 +70,9 @@ struct Costs {
 Costs hold(const test::RedisServer& server, const std::string& url, const Scale& scale) {
     const OwnCpuTime cpu_time;
     const auto threads_before = static_cast<double>(test::threads_of_this_process());
-    DistributedLock locks{HiredisConnection{url}, patient};
+    ClientOptions options = patient;
+    options.label.clear();  // so that the memory does not depend on the name of the host
+    DistributedLock locks{HiredisConnection{url}, options};
     std::vector<LockGuard> guards{};
     guards.push_back(locks.lock("first", {.ttl = scale.ttl}));  // what the client has once is not counted
     ::malloc_trim(0);

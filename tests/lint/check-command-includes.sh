@@ -13,6 +13,7 @@ kunci/adapters/admin/impl/readings.hpp
 kunci/adapters/admin/impl/servers.hpp
 kunci/detail/companion_key.hpp
 kunci/detail/printable.hpp
+kunci/detail/process_label.hpp
 kunci/detail/random_bytes.hpp
 kunci/detail/saved_text.hpp
 kunci/detail/token_kind.hpp

@@ -100,10 +100,10 @@ class CallerScript : protocol::Caller::Owner {
     void wake() noexcept override { ++wakes; }
     bool may_send(bool /*is_routine*/) override { return true; }
     bool server_has_worked() const override { return client_.server_has_worked; }
-    kunci::detail::SmallBytes<40> new_token() override {
+    kunci::detail::TokenBytes new_token() override {
         std::string token = std::to_string(++client_.tokens);
         token.insert(0, kunci::detail::token_digits - token.size(), 'a');
-        return kunci::detail::SmallBytes<40>{token.append(kunci::detail::kind_of(lease_.token()))};
+        return kunci::detail::TokenBytes{token.append(kunci::detail::kind_of(lease_.token()))};
     }
     void give_back(protocol::Lease& spent) override { client_.given_back.push_back(spent); }
     void leave_queue(std::string_view name, protocol::NodeIndex /*node*/) noexcept override {

@@ -2,7 +2,6 @@
 
 #include <kunci/detail/os/random.hpp>
 #include <kunci/detail/scheduler.hpp>
-#include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
 
 #include <errno.h>
@@ -81,7 +80,7 @@ class RandomToken {
         return at + sizeof text;
     }
 
-    SmallBytes<40> text_;
+    TokenBytes text_;
 };
 
 }  // namespace kunci::detail

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/detail/small_bytes.hpp>
+
 #include <cstddef>
 #include <cstdint>
 #include <limits>
@@ -11,6 +13,19 @@ namespace kunci::detail {
 
 /// The number of hexadecimal digits with which a token and a waiter's name begin.
 inline constexpr std::size_t token_digits = 32;
+
+/// The longest name of a host on Linux. The default label has no more of a name.
+inline constexpr std::size_t longest_host_in_label = 64;
+/// With a colon, and the ten digits of any process ID.
+inline constexpr std::size_t longest_process_label = longest_host_in_label + 11;
+
+/// Holds a token with the default label without an allocation. A kind has up to 11 bytes, and a slash follows it.
+using TokenBytes = SmallBytes<token_digits + 12 + longest_process_label>;
+
+/// No label has such a byte.
+[[nodiscard]] constexpr bool is_ascii_control(char byte) noexcept {
+    return static_cast<unsigned char>(byte) < ' ' || byte == '\x7F';
+}
 
 /// The limit of a reader.
 inline constexpr std::int64_t no_limit = std::numeric_limits<std::int64_t>::max();

@@ -33,6 +33,9 @@ class ManualClock final : public Clock {
     /// Returns the time that the clock has been advanced to.
     [[nodiscard]] TimePoint now() const noexcept override { return TimePoint{Duration{now_.load()}}; }
 
+    /// Returns true, so the guards of a client with this clock have no default label.
+    [[nodiscard]] bool is_for_tests() const noexcept override { return true; }
+
     /// Advances the clock by `span`. Throws `std::invalid_argument` if `span` is negative: a lock's clock
     /// never runs backwards.
     void advance(TimeSpan span) {

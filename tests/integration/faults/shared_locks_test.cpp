@@ -1,4 +1,5 @@
 // Who may hold a lock beside whom: readers, writers, and the holders of a semaphore.
+#include <kunci/detail/process_label.hpp>
 #include <kunci/fenced_store.hpp>
 #include <kunci/fencing_gate.hpp>
 
@@ -131,7 +132,7 @@ TEST_F(SharedLocks, token_that_is_rebuilt_from_its_strings_is_refreshed_and_rele
         LockGuard stays = locks_.lock("k", options);
         const LockToken original = labelled.acquire("k", options);
         EXPECT_EQ(label_of(original.token()), "web/7*2");
-        EXPECT_EQ(label_of(stays.token().token()), "");
+        EXPECT_EQ(label_of(stays.token().token()), detail::label_of_this_process());
         LockToken rebuilt{std::string{original.key()}, std::string{original.token()}};
         EXPECT_TRUE(other_.refresh(rebuilt, 1h));
         EXPECT_GT(ttl_on(server_), 30min);

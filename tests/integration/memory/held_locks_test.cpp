@@ -1,4 +1,5 @@
 // How much memory a lock takes while it is held: the benchmark of 100 000 of them in small.
+#include <kunci/detail/process_label.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
@@ -20,7 +21,8 @@ using namespace std::chrono_literals;
 
 TEST(HeldLocks, take_little_memory_each) {
     constexpr std::size_t count = 2000;
-    constexpr long most = 400;
+    // The allocator rounds the label up.
+    const long most = 400 + std::ssize(detail::label_of_this_process()) + 16;
     const RedisServer server;
     auto locks = client(server);
     std::vector<LockGuard> guards;

@@ -1,4 +1,6 @@
-// A lock has the label of its call, or else that of its client.
+// A lock has the label of its call, or else that of its client. By default, a guard has its host and its process.
+#include <kunci/detail/process_label.hpp>
+
 #include "fixture.hpp"
 
 #include <future>
@@ -32,6 +34,22 @@ TEST_P(Labels, of_a_call_replace_that_of_the_client_for_that_lock_only) {
         ASSERT_TRUE(guard.release() && servers_.all_lose("k", in_the_end));
     }
     EXPECT_EQ(label_of(locks.acquire("token", {.label = "user 42"}).token()), "user 42");
+}
+
+TEST_P(Labels, name_the_process_of_each_guard_by_default) {
+    Client locks = client();
+    const Guard one = locks.lock("k", {.wait_timeout = 10s});
+    const Guard several = locks.lock_all({"a", "b"}, {.wait_timeout = 10s});
+    const auto reader = make_lock_client(servers_.urls(), unhurried);
+    for (const char* key : {"k", "a", "b"})
+        EXPECT_EQ(reader->holders(key).list.at(0).label, detail::label_of_this_process()) << key;
+    EXPECT_EQ(label_of(locks.acquire("token", {.wait_timeout = 10s}).token()), "");
+}
+
+TEST_P(Labels, are_switched_off_by_an_empty_one_of_the_client) {
+    Client locks = client({.operation_timeout = 10s, .label = ""});
+    const Guard guard = locks.lock("k", {.wait_timeout = 10s});
+    EXPECT_EQ(label_of(guard.token().token()), "");
 }
 
 TEST_P(Labels, go_to_each_key_of_a_guard) {
@@ -91,6 +109,17 @@ TEST_P(Labels, stay_with_their_calls_when_those_wait_in_one_line) {
 
 using LabelsOnOneServer = Labels;
 INSTANTIATE_TEST_SUITE_P(On, LabelsOnOneServer, ::testing::ValuesIn(one_server_forms), name_of_form);
+
+TEST_P(LabelsOnOneServer, name_the_process_of_a_guard_that_has_waited) {
+    Client other = labelled_client();
+    Guard first = other.lock("k", {.ttl = 5min});
+    Client locks = client();
+    auto next = std::async(std::launch::async, [&] { return locks.lock("k", {.wait_timeout = 1min}); });
+    ASSERT_TRUE(poll_until([&] { return has_queue(); }, in_the_end));
+    ASSERT_TRUE(first.release());
+    const Guard guard = next.get();
+    EXPECT_EQ(stored_label(), detail::label_of_this_process());
+}
 
 TEST_P(LabelsOnOneServer, take_a_reservation_that_was_made_for_another_label) {
     const RedisServer& server = servers_[0].server;

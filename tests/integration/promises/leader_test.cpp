@@ -1,4 +1,6 @@
 // run_as_leader: one leads at a time, steps down at a loss or a cancellation, and stands again after a loss.
+#include <kunci/detail/process_label.hpp>
+
 #include "fixture.hpp"
 #include "support/stand_in.hpp"
 
@@ -70,6 +72,8 @@ TEST_P(Leader, hands_over_at_its_cancellation_to_one_that_has_waited) {
     EXPECT_TRUE(first.steps_down(1));
     ASSERT_TRUE(second.begins_term(1));
     EXPECT_GT(second.token(), first.token());
+    ASSERT_TRUE(poll_until([&] { return label_of(servers_.owner()) == detail::label_of_this_process(); },
+                           in_the_end));
     second.cancel();
     EXPECT_TRUE(is_given_back());
 }

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/detail/token_kind.hpp>
+
 #include "failovers.hpp"
 #include "history.hpp"
 #include "tokens.hpp"
@@ -48,7 +50,8 @@ class NeighbourRule {
     void check_grants() {
         std::set<int> processes;
         for (const std::vector<std::string>& write : history_.foreign_writes) {
-            const auto found = write.at(0) == "SET" ? tokens_.find(write.at(2)) : tokens_.end();
+            const auto found = write.at(0) == "SET" ? tokens_.find(kunci::detail::without_label(write.at(2)))
+                                                    : tokens_.end();
             const Tenure* held = found != tokens_.end() ? found->second.held : nullptr;
             if (held == nullptr || !processes.insert(held->process).second) continue;
             violations_.push_back(

@@ -160,7 +160,10 @@ class RecordReader {
         if (upper(write.back()) != "ABSTTL") return odd("a lock without expiry", {write.at(0), write.at(1)});
         const std::string& dump = write.at(3);
         ++record_.arrivals;
-        set({"SET", write[1], dump.substr(2, static_cast<unsigned char>(dump.at(1))), "PXAT", write[2]});
+        // A token with a long label has 64 bytes or more. Its length then takes two bytes, and the first is 0x40.
+        const std::size_t start = dump.at(1) == 0x40 ? 3 : 2;
+        const auto size = static_cast<unsigned char>(dump.at(start - 1));
+        set({"SET", write[1], dump.substr(start, size), "PXAT", write[2]});
     }
 
     // A reservation is no tenure: the next holder overwrites it.

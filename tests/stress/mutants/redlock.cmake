@@ -24,7 +24,7 @@ change(${votes} "other.server == server" "(!MUTANT && ORIGINAL)")
 
 mutant(token_reused_after_release "each round has a new token" ORACLE containment ghost WITHIN 10
     WORLD --servers 3 --plain)
-change(${lease} "token_ = SmallBytes<40>{token};" "if (!MUTANT) ORIGINAL")
+change(${lease} "token_ = TokenBytes{token};" "if (!MUTANT) ORIGINAL")
 
 # The delay is the operator's job, or that of `min_uptime`. So this mutant changes the world.
 mutant(restart_without_delay "an empty server waits before it votes" ORACLE containment WITHIN 10 WORLD --long-holds)

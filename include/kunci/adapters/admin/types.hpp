@@ -102,7 +102,7 @@ struct LockSelection {
     std::optional<std::string> prefix = std::nullopt;
     /// A holder has exactly this label.
     std::optional<std::string> label = std::nullopt;
-    /// A holder's label begins with this text, as "web-3:" does for all processes of `kunci run` on that host.
+    /// A holder's label begins with this text, as "web-3:" does for the default labels of that host.
     std::optional<std::string> label_prefix = std::nullopt;
     /// Must be true if no condition is set, and false otherwise. It is refused if `ClientOptions::key_prefix` is empty.
     bool everything = false;

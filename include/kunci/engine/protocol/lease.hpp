@@ -4,7 +4,6 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/node_set.hpp>
-#include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/acquire/acquire_verbs.hpp>
 #include <kunci/engine/protocol/acquire/fencing_claim.hpp>
@@ -102,7 +101,7 @@ class Lease {
     void restart_with(std::string_view token) {
         KUNCI_ASSERT(phase_ == Phase::idle || phase_ == Phase::acquiring);
         if (quorum_) quorum_->end_round(may_hold_a_key() ? token_.view() : "");
-        token_ = SmallBytes<40>{token};
+        token_ = TokenBytes{token};
         for (LeaseNode& node : nodes_) node.reset();
         phase_ = Phase::idle;
         KUNCI_ASSERT(check_invariants());
@@ -813,7 +812,7 @@ class Lease {
     }
 
     LockKey key_;
-    SmallBytes<40> token_;
+    TokenBytes token_;
     LeaseTerms terms_;
     FencingClaim fencing_{terms_.time_of_day};
     FencingSteps fencing_steps_;

@@ -4,7 +4,7 @@
 #include <kunci/detail/node_set.hpp>
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/detail/scheduler.hpp>
-#include <kunci/detail/small_bytes.hpp>
+#include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/acquire/wait/caller.hpp>
 #include <kunci/engine/protocol/acquire/wait/times.hpp>
 #include <kunci/engine/protocol/client/events.hpp>
@@ -65,7 +65,7 @@ class Acquire final : protocol::Caller::Owner {
           policy_{policy},
           purpose_{purpose},
           terms_{client.state.terms_of(options)},
-          token_{random_token(options.label.view().empty() ? client.options.label : options.label.view())},
+          token_{random_token(label_for(options))},
           visit_{client.lines} {
         terms_.auto_refresh &= !purpose.token;
     }
@@ -402,9 +402,7 @@ class Acquire final : protocol::Caller::Owner {
     void wake() noexcept override { pump_.signal(); }
     bool may_send(bool is_routine) override { return pump_.may_poll(is_routine); }
     bool server_has_worked() const override { return client_.state.has_worked(); }
-    SmallBytes<40> new_token() override {
-        return SmallBytes<40>{random_token(label_of(token_.view())).view()};
-    }
+    TokenBytes new_token() override { return TokenBytes{random_token(label_of(token_.view())).view()}; }
     void give_back(protocol::Lease& spent) override { client_.give_back(spent, protocol::HolderIs::unaware); }
     void leave_queue(std::string_view name, protocol::NodeIndex node) noexcept override {
         client_.leave_queue(key_.view(), name, node);
@@ -416,6 +414,11 @@ class Acquire final : protocol::Caller::Owner {
     void trace_step(std::string_view verb, protocol::Reason reason) override {
         if (Scheduler* simulation = Scheduler::current())
             simulation->trace_step(key_.view(), verb, name_of(reason));
+    }
+
+    [[nodiscard]] std::string_view label_for(const LockOptions& options) const {
+        if (!options.label.view().empty()) return options.label.view();
+        return purpose_.token ? client_.labels.of_token() : client_.labels.of_guard();
     }
 
     /// Only a guard is sure to be released by its own client, and `hold_at_least` sends no message.

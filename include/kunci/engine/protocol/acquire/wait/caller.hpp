@@ -5,7 +5,6 @@
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/jitter.hpp>
 #include <kunci/detail/node_set.hpp>
-#include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/acquire/gaps/gap_rules.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_findings.hpp>
@@ -59,7 +58,7 @@ class Caller {
         [[nodiscard]] virtual bool may_send(bool is_routine) = 0;
         /// See `ClientState::has_worked`.
         [[nodiscard]] virtual bool server_has_worked() const = 0;
-        [[nodiscard]] virtual SmallBytes<40> new_token() = 0;
+        [[nodiscard]] virtual TokenBytes new_token() = 0;
         /// These two leave their work to the background.
         virtual void give_back(Lease& spent) = 0;
         virtual void leave_queue(std::string_view name, NodeIndex node) noexcept = 0;
@@ -394,10 +393,10 @@ class Caller {
             .was_queued = has_waited_ && has_token_of_entry()};
     }
 
-    [[nodiscard]] SmallBytes<40> with_own_label(std::string_view token) const {
+    [[nodiscard]] TokenBytes with_own_label(std::string_view token) const {
         KUNCI_ASSERT(token == without_label(token));
         const std::string_view own = lease_.token();
-        SmallBytes<40> labelled{token};
+        TokenBytes labelled{token};
         labelled.append(own.substr(without_label(own).size()));
         return labelled;
     }
