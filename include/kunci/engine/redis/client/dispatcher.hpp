@@ -12,6 +12,7 @@
 #include <kunci/engine/redis/client/queue.hpp>
 #include <kunci/engine/redis/client/replica_wait.hpp>
 #include <kunci/engine/redis/client/sessions.hpp>
+#include <kunci/engine/redis/connect/command_kind.hpp>
 #include <kunci/engine/redis/connect/master_finder.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/reply_parts.hpp>
@@ -189,7 +190,7 @@ class Dispatcher {
 
     /// Whether a release has overslept its limit. It is still sent, because others would wait for the lock's TTL.
     [[nodiscard]] bool is_late_release(const PendingCall& call, TimePoint now) const noexcept {
-        return call.is_release() && call.limit().has_passed(now) && call.has_overslept(now) &&
+        return is_release(call.command()) && call.limit().has_passed(now) && call.has_overslept(now) &&
                sessions.current() != nullptr;
     }
 

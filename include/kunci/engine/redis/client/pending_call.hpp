@@ -100,10 +100,6 @@ class PendingCall {
     [[nodiscard]] const Command& command() const noexcept { return command_; }
     [[nodiscard]] const Recall* recall() const noexcept { return recall_; }
     [[nodiscard]] const Limit& limit() const noexcept { return limit_; }
-    /// Whether the command is urgent, and neither grants nor extends a lock. That is also true of a few queries.
-    [[nodiscard]] bool is_release() const noexcept {
-        return command_.is_urgent() && command_.grant_test() == nullptr;
-    }
     /// Identifies the `Multiplexer` whose calls may be given up together. Null for a blocking call.
     [[nodiscard]] const void* owner() const noexcept { return owner_; }
 

@@ -11,6 +11,7 @@
 #include <kunci/engine/redis/client/pending_call.hpp>
 #include <kunci/engine/redis/client/replica_wait.hpp>
 #include <kunci/engine/redis/client/reply_check.hpp>
+#include <kunci/engine/redis/connect/command_kind.hpp>
 #include <kunci/engine/redis/connect/server_age.hpp>
 #include <kunci/engine/redis/connect/session.hpp>
 #include <kunci/engine/redis/net/idle_link.hpp>
@@ -471,14 +472,12 @@ class Pipeline {
         return in_flight() - own != awaited_ - replica_wait_.held().size();
     }
 
-    /// A command is "risky" if it may do harm when it arrives late. That is any but a release, which is urgent and
-    /// grants nothing. Call it after the command was appended.
+    /// A command is "risky" if it may do harm when it arrives late. That is any but a release.
+    /// Call it after the command was appended.
     void note_risk(const Command& command) noexcept {
-        if (command.grant_test() != nullptr) {
-            risky_until_ = grants_until_ = accepted_;
-        } else if (!command.is_urgent()) {
-            risky_until_ = accepted_;
-        }
+        if (is_release(command)) return;
+        risky_until_ = accepted_;
+        if (command.grant_test() != nullptr) grants_until_ = accepted_;
     }
 
     /// Decides how the socket closes. That cannot wait for the destructor, because the process may end at any moment.

@@ -3,6 +3,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
+#include <kunci/engine/redis/connect/command_kind.hpp>
 
 #include <algorithm>
 #include <cstddef>
@@ -18,7 +19,7 @@ class Queue {
     [[nodiscard]] bool is_empty() const noexcept { return calls_.empty(); }
     /// False if the queue is empty.
     [[nodiscard]] bool has_only_releases() const noexcept {
-        return !is_empty() && std::ranges::all_of(calls_, &PendingCall::is_release);
+        return !is_empty() && std::ranges::all_of(calls_, is_release, &PendingCall::command);
     }
     /// Notifies the first sleeping thread in the queue, so that it sends the commands.
     void notify_sender(ClientLock& lock) const noexcept {

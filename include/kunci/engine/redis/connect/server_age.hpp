@@ -7,6 +7,7 @@
 #include <kunci/connection/server_info.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/whole_number.hpp>
+#include <kunci/engine/redis/connect/command_kind.hpp>
 #include <kunci/engine/scripts/settings_script.hpp>
 #include <kunci/time.hpp>
 
@@ -74,8 +75,7 @@ class ServerAge {
 
     /// Returns the question that must go before `command`, if any.
     [[nodiscard]] std::optional<Command> question_before(const Command& command) const {
-        const bool is_acquire = command.grant_test() != nullptr && !command.is_urgent();
-        if (!must_ask_ || question_ || !is_acquire) return std::nullopt;
+        if (!must_ask_ || question_ || !is_acquire(command)) return std::nullopt;
         // A proxy needs the key to choose a server. A node of a cluster might redirect it.
         const bool has_key = !terms_.is_cluster && !command.routing_key().empty();
         Command question = scripts::call(scripts::server_info, scripts::Form::text, has_key ? 1 : 0);
