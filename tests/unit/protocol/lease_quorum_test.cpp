@@ -64,7 +64,7 @@ TEST(LeaseOnFiveNodes, waits_a_little_for_older_servers_if_its_quorum_has_a_youn
         another_grants ? static_cast<void>(s.answer(requests[4], LeaseScript::ok()))
                        : s.wait_for_stragglers();
         EXPECT_EQ(s.lease.try_state(), Try::granted);
-        EXPECT_EQ(s.lease.grace_ends_at(), another_grants ? start : start + 900ms);
+        EXPECT_EQ(s.lease.grace_ends_at(), another_grants ? TimePoint::min() : start + 900ms);
     }
 }
 

@@ -529,7 +529,7 @@ class Lease {
             return nullptr;
         }
         node.exchange.came_from(index);
-        if (outcome.has_reply()) node.grace_ends_at = saturating_add(now, outcome.restart_grace());
+        if (outcome.has_reply()) node.note_restart_grace(outcome.restart_grace(), now);
         node.note_doubt();
         node.review_acquires();
         if (falls_back(node, has_named_queue(index), now)) return nullptr;

@@ -88,7 +88,7 @@ struct LeaseNode {
     ReleaseBackoff pace;
     bool had_it_last = false;  ///< The node certainly held our token when the release began.
     HandOver hand_over = HandOver::possible;
-    /// By its last reply. See `Outcome::restart_grace`.
+    /// By its last reply; `TimePoint::min()` if that had no grace. See `Outcome::restart_grace`.
     TimePoint grace_ends_at = TimePoint::min();
     // Only a Redlock needs the rest.
     LateReplies late_replies;
@@ -118,6 +118,11 @@ struct LeaseNode {
     /// The node's vote in the current operation, once it has `answered()`.
     [[nodiscard]] bool voted_yes() const { return answered() && exchange.said(Verdict::Answer::yes); }
     [[nodiscard]] bool voted_no() const { return answered() && exchange.said(Verdict::Answer::no); }
+
+    [[nodiscard]] bool is_young() const { return grace_ends_at != TimePoint::min(); }
+    void note_restart_grace(Duration rest, TimePoint now) {
+        grace_ends_at = rest > Duration::zero() ? saturating_add(now, rest) : TimePoint::min();
+    }
 
     /// Makes a new request due at `at`.
     void reopen(TimePoint at) {

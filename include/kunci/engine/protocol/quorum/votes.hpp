@@ -48,30 +48,34 @@ inline constexpr std::size_t most_nodes = NodeSet::capacity - 1;
     return voters >= quorum_of(nodes.size());
 }
 
-/// Until when a quorum of nodes certainly holds our token: the quorum-th largest of the nodes' times.
-[[nodiscard]] inline TimePoint certain_until(const LeaseNodes& nodes, std::size_t quorum) {
+/// Returns the quorum-th of the nodes' times, in that `order`.
+[[nodiscard]] TimePoint time_of_quorum(const LeaseNodes& nodes, std::size_t quorum, auto time_of,
+                                       auto order) {
     KUNCI_ASSERT(nodes.size() <= most_nodes);
     std::array<TimePoint, most_nodes> instants;
     auto end = instants.begin();
-    for (const LeaseNode& node : nodes) *end++ = node.key.certain_until();
+    for (const LeaseNode& node : nodes) *end++ = time_of(node);
     const auto nth = instants.begin() + static_cast<std::ptrdiff_t>(quorum - 1);
-    std::nth_element(instants.begin(), nth, end, std::greater{});
+    std::nth_element(instants.begin(), nth, end, order);
     return *nth;
 }
 
+/// Until when a quorum of nodes certainly holds our token.
+[[nodiscard]] inline TimePoint certain_until(const LeaseNodes& nodes, std::size_t quorum) {
+    const auto time_of = [](const LeaseNode& node) { return node.key.certain_until(); };
+    return time_of_quorum(nodes, quorum, time_of, std::greater{});
+}
+
 /// When a quorum of the nodes that certainly hold our token is past its restart grace. So a Redlock does not wait for a
-/// young server that it can do without. `TimePoint::min()` without such a quorum.
+/// young server that it can do without. `TimePoint::min()` if a quorum has no grace, or too few nodes hold the token.
 [[nodiscard]] inline TimePoint end_of_restart_grace(const LeaseNodes& nodes, std::size_t quorum) {
-    KUNCI_ASSERT(nodes.size() <= most_nodes);
-    std::array<TimePoint, most_nodes> instants;
-    auto end = instants.begin();
-    for (const LeaseNode& node : nodes) {
-        if (node.key.certain_until() != TimePoint::min()) *end++ = node.grace_ends_at;
-    }
-    const auto nth = instants.begin() + static_cast<std::ptrdiff_t>(quorum - 1);
-    if (nth >= end) return TimePoint::min();
-    std::nth_element(instants.begin(), nth, end);
-    return *nth;
+    if (count_nodes(nodes, &LeaseNode::is_young) == 0) [[likely]]
+        return TimePoint::min();
+    const auto time_of = [](const LeaseNode& node) {
+        return node.key.certain_until() != TimePoint::min() ? node.grace_ends_at : TimePoint::max();
+    };
+    const TimePoint end = time_of_quorum(nodes, quorum, time_of, std::less{});
+    return end != TimePoint::max() ? end : TimePoint::min();
 }
 
 /// Replaces the verdict on `node`, whose yes must not count. That must happen also without memory for `detail`.
