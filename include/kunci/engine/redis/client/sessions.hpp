@@ -222,6 +222,7 @@ class Sessions {
     /// Like `replace_current()`, for a master at one of the `addresses`. A failure leaves no trace.
     /// REQUIRES: there is no `MasterFinder`.
     [[nodiscard]] Move move_to(const Addresses& addresses, const std::stop_token& stop, ClientLock& lock) {
+        KUNCI_ASSERT(!route_.has_finder());
         if (connecting_ || !may_replace_one()) return Move::failed;
         // The new server may be much farther away than the old one. Callers wait for this attempt if the old session
         // breaks meanwhile, but the name would lead them to the same server.

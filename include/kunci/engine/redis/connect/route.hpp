@@ -27,6 +27,7 @@ class Route {
 
     [[nodiscard]] Connector& connector() noexcept { return connector_; }
     [[nodiscard]] const Connector& connector() const noexcept { return connector_; }
+    [[nodiscard]] bool has_finder() const noexcept { return finder_ != nullptr; }
 
     /// Like `Connector::connect()`. A failover ends the attempt early, because the old master may hang.
     [[nodiscard]] std::optional<Fault> connect(std::unique_ptr<Session>& session, const Limit& limit,
