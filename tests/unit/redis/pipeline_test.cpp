@@ -29,7 +29,7 @@ class PipelineDeathTest : public ::testing::Test {
     const kunci::TimePoint now_ = {};
     const kunci::Command ping_{"PING"};
     Caller call_{ping_, nullptr, kunci::Deadline::max(), now_};
-    kunci::detail::redis::Pipeline pipeline_{std::make_unique<Session>(Stream{Socket{}}), now_, {}};
+    kunci::detail::redis::Pipeline pipeline_{std::make_unique<Session>(Stream{Socket{}}), now_, {}, {}};
 };
 
 TEST_F(PipelineDeathTest, stops_at_a_reply_without_a_command) {
@@ -47,7 +47,7 @@ TEST_F(PipelineDeathTest, stops_at_a_call_that_is_abandoned_twice) {
 }
 
 TEST_F(PipelineDeathTest, stops_at_a_call_that_is_held_before_its_reply) {
-    EXPECT_DEATH(pipeline_.hold(call_, kunci::Reply::nil()), "pipeline\\.hpp:.* in hold: .*is_awaited");
+    EXPECT_DEATH(pipeline_.hold(call_, kunci::Reply::nil(), {}), "pipeline\\.hpp:.* in hold: .*is_awaited");
 }
 
 TEST_F(PipelineDeathTest, finds_a_call_that_has_left_but_still_has_its_entry) {

@@ -45,7 +45,7 @@ namespace kunci::detail::redis {
 class Pipeline {
   public:
     /// `connecting` is the time it took to establish the session.
-    Pipeline(std::unique_ptr<Session> session, TimePoint now, Duration connecting, const ServerAge& age = {})
+    Pipeline(std::unique_ptr<Session> session, TimePoint now, Duration connecting, const ServerAge& age)
         : session_{std::move(session)}, age_{age}, connecting_{connecting}, made_at_{now}, used_at_{now} {}
     Pipeline(const Pipeline&) = delete;
     Pipeline& operator=(const Pipeline&) = delete;
@@ -225,7 +225,7 @@ class Pipeline {
     }
 
     /// Holds a call from `take_first()` until `settle_held()`.
-    void hold(PendingCall& call, Reply&& reply, Duration grace = Duration::zero()) {
+    void hold(PendingCall& call, Reply&& reply, Duration grace) {
         KUNCI_ASSERT(call.pipeline() == this && !is_awaited(call));
         replica_wait_.hold(call);
         call.hold(std::move(reply), number, grace);
