@@ -30,7 +30,7 @@ class ServerAgeTest : public ::testing::Test {
   protected:
     /// Sends an acquire. Returns whether the question has gone before it.
     bool asks() {
-        if (!age_.question_before(set_)) return false;
+        if (!age_.matters_for(set_) || !age_.question_before(set_)) return false;
         age_.note_asked(next_);
         return true;
     }
@@ -58,6 +58,17 @@ TEST_F(ServerAgeTest, asks_once_and_only_before_an_acquire) {
     hear_uptime(3);
     EXPECT_TRUE(age_.is_settled());
     EXPECT_FALSE(asks());
+}
+
+TEST_F(ServerAgeTest, costs_nothing_until_a_late_first_acquire_which_still_gets_its_grace) {
+    for (const Command& each : {refresh_, release_, Command{"PING"}}) EXPECT_FALSE(age_.matters_for(each));
+    EXPECT_TRUE(age_.is_settled());
+    hear(Reply::error("ERR syntax error"));
+    EXPECT_TRUE(age_.is_settled());
+    ASSERT_TRUE(asks());
+    EXPECT_FALSE(age_.is_settled());
+    hear_uptime(2);
+    EXPECT_EQ(hear_grant(), 500ms);
 }
 
 TEST_F(ServerAgeTest, names_the_key_for_a_proxy_but_not_in_a_cluster) {

@@ -275,7 +275,9 @@ class Dispatcher {
             if (each.limit().has_passed(now) && !is_late_release(each, now))
                 return settle_late(each, now, lock);
             try {
-                if (!pipeline.age().is_settled() && !passes_age_check(pipeline, each, now, lock)) return;
+                if (pipeline.age().matters_for(each.command()) &&
+                    !passes_age_check(pipeline, each, now, lock))
+                    return;
                 if (replicas_ != 0 && each.command().grant_test() != nullptr) pipeline.note_grant(each);
                 each.is_asking ? add_asking(pipeline, each) : pipeline.add(each);
                 // The thread must wake earlier than it had planned.

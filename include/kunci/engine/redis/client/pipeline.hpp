@@ -181,7 +181,7 @@ class Pipeline {
 
     [[nodiscard]] const ServerAge& age() const noexcept { return age_; }
 
-    /// Call it before `add()`, unless the age is settled. Appends the question for the age, if `next` needs that.
+    /// Call it before `add()`, if the age matters for `next`. Appends the question for the age, if `next` needs that.
     void ask_age_before(const Command& next) {
         const std::optional<Command> question = age_.question_before(next);
         if (!question) return;

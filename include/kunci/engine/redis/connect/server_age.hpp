@@ -57,12 +57,18 @@ class ServerAge {
           started_by_{started_by.value_or(TimePoint::min())},
           reached_at_{reached_at.value_or(TimePoint::min())},
           must_ask_{terms.has_restart_grace && !started_by},
-          is_settled_{!terms.has_restart_grace && !started_by} {}
+          is_settled_{!started_by} {}
 
-    /// If true, only an error reply can make the age matter again. So most commands pay for one test of this.
+    /// If true, no reply has a grace, and no command is refused. Only an error reply or a question ends that. So most
+    /// replies pay for one test of this, also on a session that never acquires.
     [[nodiscard]] bool is_settled() const noexcept { return is_settled_; }
 
     // ---- commands -------------------------------------------------------------------------------------
+
+    /// If false, `command` has neither a refusal nor a question.
+    [[nodiscard]] bool matters_for(const Command& command) const noexcept {
+        return !is_settled_ || (must_ask_ && is_acquire(command));
+    }
 
     /// Returns why `min_uptime` keeps `command` from the server, if it does. Urgent commands pass: a refresh or a
     /// release creates no key, and so a lock survives a restart that has kept its key.
@@ -87,6 +93,7 @@ class ServerAge {
         KUNCI_ASSERT(must_ask_ && !question_);
         question_ = number;
         must_ask_ = false;
+        is_settled_ = false;
     }
     /// That number, until the answer has come.
     [[nodiscard]] std::optional<std::uint64_t> question() const noexcept { return question_; }
@@ -113,8 +120,7 @@ class ServerAge {
         const Duration grace = terms_.has_restart_grace
                                    ? saturating_until(now, saturating_add(serves_since(), restart_grace))
                                    : Duration::zero();
-        is_settled_ =
-            !must_ask_ && !question_ && !is_loading_ && grace == Duration::zero() && now >= usable_at();
+        is_settled_ = !question_ && !is_loading_ && grace == Duration::zero() && now >= usable_at();
         return grace;
     }
 
