@@ -58,14 +58,9 @@ class Dispatcher {
     /// Settles a late call with a fault. Either its limit has passed, or its reply deadline has, which means
     /// that a link that had been idle seems dead. If a new link would come too late, the call waits on instead.
     /// Only the thread that waits for the call may use this.
-    ///
-    /// After a pause of the process, the reply may lie in the socket. The call then waits on until that is read.
-    /// A release that the pause has kept in the queue is still sent.
     void give_up(PendingCall& call, TimePoint now, ClientLock& lock) {
+        if (gets_more_time(call, now)) return call.extend(SteadyClock::now() + time_to_read);
         Pipeline* pipeline = call.pipeline();
-        if (is_late_release(call, now) ||
-            (pipeline != nullptr && call.has_overslept(now) && pipeline->may_have_input()))
-            return call.extend(SteadyClock::now() + time_to_read);
         const bool late = call.limit().has_passed(now);
         if (pipeline != nullptr && !late && !pipeline->can_be_left(now, call.limit().deadline()))
             return call.clear_reply_deadline();
@@ -91,11 +86,7 @@ class Dispatcher {
 
     /// Settles all queued calls that are late, in one pass.
     void give_up_unsent(TimePoint now, ClientLock& lock) {
-        queue.take_out([&](PendingCall& call) {
-            const bool late = call.is_late(now) && !is_late_release(call, now);
-            if (late) settle_late(call, now, lock);
-            return late;
-        });
+        queue.take_out([&](PendingCall& call) { return settle_if_late(call, now, lock); });
     }
 
     /// Settles an unsent call that is no longer needed. The calling code must remove it from the queue.
@@ -188,10 +179,13 @@ class Dispatcher {
     /// After a pause all threads run at once, so the reader may have to wait for a processor.
     static constexpr Duration time_to_read = std::chrono::milliseconds{100};
 
-    /// Whether a release has overslept its limit. It is still sent, because others would wait for the lock's TTL.
-    [[nodiscard]] bool is_late_release(const PendingCall& call, TimePoint now) const noexcept {
-        return is_release(call.command()) && call.limit().has_passed(now) && call.has_overslept(now) &&
-               sessions.current() != nullptr;
+    /// Whether a late call goes on, because the process was paused. A release is still sent, since others would wait
+    /// for the lock's TTL. Any other call only reads a reply that may lie in the socket.
+    [[nodiscard]] bool gets_more_time(const PendingCall& call, TimePoint now) const {
+        if (!call.has_overslept(now)) return false;
+        if (is_release(call.command()) && call.limit().has_passed(now) && sessions.current() != nullptr)
+            return true;
+        return call.pipeline() != nullptr && call.pipeline()->may_have_input();
     }
 
     /// Delivers a reply, but holds back a grant until the reply to WAIT. A refusal needs no replicas: a holder
@@ -217,8 +211,12 @@ class Dispatcher {
         sessions.note_missing_replicas(pipeline);
     }
 
-    void settle_late(PendingCall& call, TimePoint now, ClientLock& lock) const noexcept {
+    /// Returns true if it has settled a queued call. The calling code must then remove it from the queue.
+    [[nodiscard]] bool settle_if_late(PendingCall& call, TimePoint now, ClientLock& lock) const noexcept {
+        KUNCI_ASSERT(call.pipeline() == nullptr);
+        if (!call.limit().has_passed(now) || gets_more_time(call, now)) return false;
         settle_unsent(call, lock, [&] { return reason_to_give_up(call, now); });
+        return true;
     }
 
     template <typename Reason>
@@ -272,8 +270,7 @@ class Dispatcher {
         pipeline.open(now);
         queue.empty_into([&](PendingCall& each) {
             // The thread of a late call may not have removed it yet.
-            if (each.limit().has_passed(now) && !is_late_release(each, now))
-                return settle_late(each, now, lock);
+            if (settle_if_late(each, now, lock)) return;
             try {
                 if (pipeline.age().matters_for(each.command()) &&
                     !passes_age_check(pipeline, each, now, lock))
