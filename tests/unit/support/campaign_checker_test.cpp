@@ -982,6 +982,13 @@ TEST(ServerRecordReader, follows_keys_that_a_cluster_moves) {
     EXPECT_TRUE(record.oddities.empty());
 }
 
+TEST(ServerRecordReader, follows_a_moved_key_with_a_long_label) {
+    const std::string dump = std::string{"\0\x40\x43", 3} + "ab/" + std::string(64, 'h') + "-checksum";
+    const auto record = record_of({{"RESTORE-ASKING", "lock:k", "1000", dump, "ABSTTL"}}, Role::cluster_node);
+    ASSERT_EQ(record.tenures.size(), 1U);
+    EXPECT_EQ(record.tenures[0].token, "ab");
+}
+
 TEST(ServerRecordReader, follows_an_atomic_migration_only_in_a_cluster) {
     const std::vector<std::vector<std::string>> writes{{"SET", "lock:campaign-0", "a"},
                                                        {"PEXPIREAT", "lock:campaign-0", "1000"},
