@@ -157,6 +157,10 @@ TEST_F(HostedRedis, gets_usage_errors_that_name_flags) {
         {refusal(url(), {"--tls-ca-file", missing}), "kunci: --tls-ca-file '" + missing + "' cannot be used"},
         {refusal(url(), {"--tls-cert-file", ca_file()}),
          "--tls-cert-file and --tls-key-file need each other"},
+        {refusal(url(), {"--tls-cert-file", ca_file(), "--tls-key-file", "/dev/null"}),
+         "--tls-key-file '/dev/null' cannot be used: it is empty"},
+        {refusal(url(), {"--tls-cert-file", ca_file(), "--tls-key-file", ca_file()}),
+         "it contains no private key in PEM format"},
         {refusal(url() + "?ssl_ca_path=certs", {}), "as one file, with --tls-ca-file"},
         {refusal("redis://" + local(port_.number()), {accept_anybody}),
          "a --tls option is set, but the URL does not begin with rediss://"}};

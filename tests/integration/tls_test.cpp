@@ -268,6 +268,8 @@ TEST_F(Tls, names_the_option_if_its_own_certificate_has_expired) {
 TEST_F(Tls, refuses_files_that_cannot_be_used_and_says_why) {
     std::ofstream{file("empty.crt")} << "no certificate\n";
     std::ofstream{file("damaged.crt")} << "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n";
+    std::ofstream{file("der.key")} << "\x30\x81\x87\x02\x01";
+    std::ofstream{file("damaged.key")} << "-----BEGIN PRIVATE KEY-----\nMIIB\n-----END PRIVATE KEY-----\n";
     stranger_.write(file("locked"), "passphrase");
     Certificate{{.key = EVP_PKEY_RSA}, authority_}.write(file("other-kind"));
     const std::string certificate = file("client.crt");
@@ -283,7 +285,13 @@ TEST_F(Tls, refuses_files_that_cannot_be_used_and_says_why) {
          "it does not belong to tls_cert_file"},
         {{.tls_server_name = "."}, "no certificate can bear the name ''"},
         {{.tls_server_name = ".example.com"}, "no certificate can bear the name '.example.com'"},
-        {{.tls_cert_file = certificate, .tls_key_file = certificate}, "tls_key_file '"},
+        {{.tls_cert_file = certificate, .tls_key_file = certificate},
+         "it contains no private key in PEM format"},
+        {{.tls_cert_file = certificate, .tls_key_file = "/dev/null"},
+         "tls_key_file '/dev/null' cannot be used: it is empty"},
+        {{.tls_cert_file = certificate, .tls_key_file = file("der.key")},
+         "it contains no private key in PEM format"},
+        {{.tls_cert_file = certificate, .tls_key_file = file("damaged.key")}, "its private key is damaged"},
         {{.tls_cert_file = certificate, .tls_key_file = file("locked.key")}, "it has a passphrase"}};
     for (const auto& [options, complaint] : useless) {
         EXPECT_TRUE(contains(refusal(url(), options), complaint)) << refusal(url(), options);
