@@ -338,7 +338,7 @@ class RedisUrlParser {
     try {
         return parse_url_or_foreign_form(text);
     } catch (const std::invalid_argument& refusal) {
-        rethrow_with_sentinel_form(refusal, unquoted(text));
+        rethrow_with_advice(refusal, unquoted(text));
     }
 }
 

@@ -71,9 +71,29 @@ struct UrlPieces {
     return is_of_one_server && (has_any_of(url.hosts, ",;") || has_name_as_db);
 }
 
-/// Throws `refusal`, which is about `text`. If that may mean Sentinel, the message shows how to write it.
-[[noreturn, gnu::cold]] inline void rethrow_with_sentinel_form(const std::invalid_argument& refusal,
-                                                               std::string_view text) {
+/// Throws if `text` has Kubernetes' `tcp://10.0.0.1:6379` in the place of a port. Each reader would take that for
+/// another mistake. REQUIRES: `text` has been refused; in a valid one, these characters may be a password.
+[[gnu::cold]] inline void reject_address_as_port(std::string_view text) {
+    constexpr std::string_view scheme = "tcp://";
+    for (std::size_t at = 0; (at = text.find(scheme, at)) != std::string_view::npos; at += scheme.size()) {
+        const std::string_view before = text.substr(0, at);
+        const bool follows_flag = before.substr(0, before.find_last_not_of(" \t\"'") + 1).ends_with(" -p");
+        const bool is_port = before.ends_with(':') || before.ends_with("port=") || follows_flag;
+        std::string_view rest = text.substr(at);
+        const bool is_in_login = has_text(take_field(rest, " \t\r\n,;?"), "@");
+        if (is_port && !is_in_login)
+            refuse_url(
+                "has tcp://... in the place of a port; Kubernetes sets a variable such as REDIS_PORT to "
+                "that, so "
+                "use REDIS_SERVICE_PORT, or write the number");
+    }
+}
+
+/// Throws `refusal`, which is about `text`, or one that names its cause better. If `text` may mean Sentinel, the
+/// message shows how to write that.
+[[noreturn, gnu::cold]] inline void rethrow_with_advice(const std::invalid_argument& refusal,
+                                                        std::string_view text) {
+    reject_address_as_port(text);
     const std::string message = refusal.what();
     const bool lacks_form = may_mean_sentinel(text) && !has_text(message, "+sentinel://");
     throw std::invalid_argument(lacks_form ? message + "; " + advice_on_sentinel() : message);

@@ -74,7 +74,7 @@ inline void reject_pieces(const std::vector<std::string>& words) {
     try {
         reject_pieces(words);
     } catch (const std::invalid_argument& refusal) {
-        rethrow_with_sentinel_form(refusal, whole);
+        rethrow_with_advice(refusal, whole);
     }
     return words;
 }
@@ -88,13 +88,14 @@ inline void reject_pieces(const std::vector<std::string>& words) {
 ///
 /// Throws `std::invalid_argument` if `parse_redis_url()` does. The message says which URL it is about.
 [[nodiscard]] inline std::vector<std::string> split_redis_urls(std::string_view text) {
-    std::vector<std::string> urls =
-        detail::entries_of_url_list(detail::without_variable_name(detail::url_text_in(text)));
+    const std::string list = detail::url_text_in(text);
+    std::vector<std::string> urls = detail::entries_of_url_list(detail::without_variable_name(list));
     for (std::size_t i = 0; i < urls.size(); ++i) {
         try {
             static_cast<void>(detail::parse_connection_string(detail::url_text_in(urls[i])));
         } catch (const std::invalid_argument& error) {
             if (urls.size() == 1) throw;
+            detail::reject_address_as_port(list);  // its "://" may have split one URL with several hosts
             throw std::invalid_argument(error.what() + (" (URL " + std::to_string(i + 1) + " of " +
                                                         std::to_string(urls.size()) + ')'));
         }

@@ -95,6 +95,40 @@ TEST(UrlForms, that_are_ambiguous_get_the_url_to_write) {
     }
 }
 
+TEST(UrlForms, with_the_address_of_kubernetes_for_a_port_name_that_cause) {
+    for (const auto& [before, behind] : Rows{
+             {"redis://h:", ""},
+             {"rediss://app:s3cret@[::1]:", "/2?protocol=3"},
+             {"h:", ""},
+             {"redis://h?password=s3cret&port=", ""},
+             {"redis+sentinel://:s3cret@a:26379,b:", "/m"},
+             {"redis+cluster://a:", ",b:1"},
+             {"redis://:s3cret@a:1 redis://b:", " redis://:s3cret@c:1"},
+             {"sentinel://:s3cret@a:", ";sentinel://:s3cret@b:1"},
+             {"tls://:s3cret@h:", ""},
+             {"h:", ",password=s3cret@,ssl=true"},
+             {"redis-cli -h h -p ", " -a s3cret"},
+             {"redis-cli -a s3cret -p '", "'"},
+             {"export REDIS_URL=\"redis://:s3cret@h:", "\""},
+         }) {
+        const std::string string = before + "tcp://10.0.0.1:6379" + behind;
+        for (const std::string& message : {refusal_of_string(string), refusal_of_file(string)}) {
+            EXPECT_TRUE(mentions(message, "tcp://... in the place of a port; Kubernetes")) << string;
+            EXPECT_FALSE(mentions(message, "s3cret")) << string;
+        }
+    }
+}
+
+TEST(UrlForms, with_tcp_in_another_place_are_not_blamed_on_kubernetes) {
+    for (const char* string : {"redis://u:tcp://x@h", "redis://a tcp://b:0", "url: tcp://h:1", "tcp://h:0"}) {
+        for (const std::string& message : {refusal_of_string(string), refusal_of_file(string)}) {
+            EXPECT_NE(message, "") << string;
+            EXPECT_FALSE(mentions(message, "Kubernetes")) << string;
+        }
+    }
+    EXPECT_EQ(parse_redis_url("redis-cli -a a:tcp://10.0.0.1:6379").password, "a:tcp://10.0.0.1:6379");
+}
+
 TEST(UrlForms, get_no_url_that_might_lead_elsewhere) {
     for (const auto& [string, cause] : Rows{
              {"redis://h/1?dbindex=2", "two different dbs"},
