@@ -15,6 +15,7 @@
 #include "option_table.hpp"
 #include "options.hpp"
 #include "passwords.hpp"
+#include "shell.hpp"
 #include "urls.hpp"
 
 #include <unistd.h>
@@ -60,12 +61,6 @@ using namespace kunci::command;
     servers.connection.sentinel_credentials = credentials_of(
         password_of_environment("KUNCI_SENTINEL_PASSWORD", variable("KUNCI_SENTINEL_PASSWORD")));
     return servers;
-}
-
-/// Returns the command that runs `line` in the shell that flock(1) and cron(8) would take.
-[[nodiscard]] Words in_shell(const std::string& line) {
-    const std::string shell = variable("SHELL");
-    return {shell.empty() ? "/bin/sh" : shell, "-c", line};
 }
 
 int start_run(RunOptions& options, const std::optional<std::string>& shell_line, const CommandLine& line) {

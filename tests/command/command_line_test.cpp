@@ -110,6 +110,8 @@ TEST(CommandLine, runs_all_steps_of_a_line_under_the_lock) {
     for (const Arguments& arguments :
          {Arguments{"run", "k", "-c", "echo", "a"}, Arguments{"run", "k", "-c", ""}})
         EXPECT_PRED2(contains, refusal_of(arguments), "-c takes the whole command as one argument");
+    EXPECT_PRED2(contains, refusal_of({"run", "k", "-c", "rsync", "-av", "a", "b"}),
+                 "give -c the whole command in quotes");
 }
 
 TEST(CommandLine, gives_a_line_to_the_shell_of_the_user) {
@@ -120,6 +122,28 @@ TEST(CommandLine, gives_a_line_to_the_shell_of_the_user) {
     };
     EXPECT_EQ(shell_with("SHELL=bash"), "bash\n");
     EXPECT_EQ(shell_with("SHELL="), "/bin/sh\n");
+    EXPECT_EQ(shell_with("SHELL=rbash"), "rbash\n");
+}
+
+TEST(CommandLine, gives_a_line_to_sh_if_the_shell_of_the_user_runs_nothing) {
+    const RedisServer server;
+    for (const std::string shell : {"/usr/sbin/nologin", "/bin/false", "true"}) {
+        // A parent that ignores SIGCHLD must not hide what the shell does.
+        const Arguments arguments{"--ignore-signal=CHLD",
+                                  "SHELL=" + shell,
+                                  command_path,
+                                  "run",
+                                  shell,
+                                  "--operation-timeout",
+                                  "10s",
+                                  "--once-per",
+                                  "1d",
+                                  "-c",
+                                  "echo $0"};
+        const Result result = result_of(Program{arguments, {.url = server.url(), .program = "env"}});
+        EXPECT_EQ(result.exit_code, 0) << shell;
+        EXPECT_EQ(result.out + result.err, "/bin/sh\n") << shell;
+    }
 }
 
 TEST(CommandLine, says_that_a_quoted_line_needs_a_shell) {
@@ -127,6 +151,7 @@ TEST(CommandLine, says_that_a_quoted_line_needs_a_shell) {
     const Result result = kunci_on(server, {"run", "k", "--", "true && true"});
     EXPECT_EQ(result.exit_code, 127);
     EXPECT_PRED2(contains, result.err, "write -c 'LINE', or -- sh -c 'LINE'");
+    EXPECT_PRED2(contains, kunci_on(server, {"run", "k", "--", "TZ=UTC", "true"}).err, "needs a shell");
     EXPECT_EQ(kunci_on(server, {"run", "k", "--", "./missing"}).err,
               "kunci: cannot run ./missing: No such file or directory\n");
 }

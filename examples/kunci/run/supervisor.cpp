@@ -49,7 +49,7 @@ using namespace std::chrono_literals;
 
 [[nodiscard]] std::string failure_to_start(const std::string& program, int error) {
     const bool is_no_path = error == ENOENT || error == ENOTDIR || error == ENAMETOOLONG;
-    const bool is_line = is_no_path && program.find_first_of(" \t\n;&|<>$") != std::string::npos;
+    const bool is_line = is_no_path && program.find_first_of(" \t\n;&|<>$=") != std::string::npos;
     return "cannot run " + without_passwords(program) + ": " + std::generic_category().message(error) +
            (is_line ? "; a command line needs a shell: write -c 'LINE', or -- sh -c 'LINE'" : "");
 }
