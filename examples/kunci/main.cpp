@@ -92,6 +92,7 @@ int start_run(RunOptions& options, const std::optional<std::string>& shell_line,
     }
     if (options.restart && line.count("--wait-timeout") == 0)
         options.lock.wait_timeout = kunci::TimeSpan::max();
+    options.waits_while_busy = is_periodic && line.count("--wait-timeout") == 0;
     error_output().never_block();
     if (line.count("--once-per") > 0 && !is_periodic)
         say("with --once-per 0 the job runs each time; give a period from 1s on, or leave the option out");

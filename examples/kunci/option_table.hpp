@@ -135,7 +135,9 @@ template <typename Number>
          "Time until the lock expires if this machine dies; it is refreshed while the command runs "
          "[default: 30s]"},
         {"run", "--wait-timeout", as_time(run.lock.wait_timeout),
-         "How long to wait if the lock is taken [default: 0; unlimited with --restart]"},
+         "How long to wait if the lock is taken; with --once-per, the default is half the period, and 2h at "
+         "most "
+         "[default: 0; unlimited with --restart]"},
         {"run", "--retry-interval", as_time(run.lock.retry_interval),
          "Longest pause between attempts to acquire the lock, when first in the queue [default: 50ms]"},
         {"run", "--hold-at-least", as_time(run.lock.hold_at_least),

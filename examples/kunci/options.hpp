@@ -46,6 +46,9 @@ struct RunOptions {
     TimeSpan once_per = {};
     /// With `once_per`, a run that has failed or died does not count.
     bool retry_failed = false;
+    /// With `once_per`, a job that is due waits for a busy lock, for its `leeway` at most. Unlike `lock.wait_timeout`,
+    /// that is no wait for a server.
+    bool waits_while_busy = false;
     /// A skipped command reports a holder that has had the lock for so long. The default depends on the job.
     std::optional<TimeSpan> warn_after = std::nullopt;
     /// Goes back to waiting whenever the command ends or the lock is lost.

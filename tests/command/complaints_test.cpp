@@ -82,7 +82,7 @@ TEST_F(Complaint, is_not_made_about_the_lock_of_another_library) {
         server.command({"EXPIRE", "lock:job", "864000"});
         EXPECT_EQ(of_firing(), "");
         clock.step(25h);
-        EXPECT_EQ(of_firing({"--once-per", "1h"}), "");
+        EXPECT_EQ(of_firing({"--once-per", "1h", "--wait-timeout", "0"}), "");
         PseudoTerminal terminal;
         EXPECT_EQ(
             terminal.run(server.url(), {"run", "job", "--operation-timeout", "10s", "true"}).exit_code(), 75);

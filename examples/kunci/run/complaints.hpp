@@ -65,6 +65,12 @@ namespace kunci::command {
            "--retry-failed";
 }
 
+/// For a job with --once-per that no machine has begun, and that has stopped waiting for its lock.
+[[nodiscard]] inline std::string complaint_about_due_job(const LockState& lock, milliseconds waited) {
+    return "the job is due, but is skipped after a wait of " + readable(waited) + ": " +
+           holder_and_age(lock) + "; see kunci status, and --wait-timeout";
+}
+
 /// Returns for how long a holder may have the lock before it is reported.
 [[nodiscard]] inline milliseconds longest_tenure(const History& history, const RunOptions& options) {
     if (options.warn_after) return std::chrono::floor<milliseconds>(options.warn_after->value());
