@@ -212,6 +212,62 @@ TEST(AdminList, shows_the_locks_that_a_server_gets_back_after_the_first_page) {
     }
 }
 
+TEST(AdminList, is_not_misled_by_the_keys_of_another_database_on_a_server_that_has_lost_its_locks) {
+    std::array<RedisServer, 3> servers;
+    const auto fill_db_3 = [](const RedisServer& server) {
+        server.command({"EVAL",
+                        "redis.call('select', 3) "
+                        "for i = 1, 100 do redis.call('set', 'lock:' .. i, ARGV[1], 'ex', 3600) end",
+                        "0", some_token});
+    };
+    fill(servers[0], "cache:", 1000);
+    fill_db_3(servers[1]);
+    fill_db_3(servers[2]);
+    std::vector<std::string> urls;
+    for (const RedisServer& each : servers)
+        urls.push_back("redis://127.0.0.1:" + std::to_string(each.port()) + "/3");
+    const LockAdmin admin{urls, unhurried};
+    const LockPage first = admin.list({.page_size = 10});
+    fill_db_3(servers[0]);
+    Names listed = names_in(admin, {.cursor = first.next, .page_size = 10});
+    for (const LockStatus& each : first.locks) listed.insert(each.key);
+    EXPECT_EQ(without_repeats(listed).size(), 100U);
+}
+
+TEST(AdminList, notices_a_flush_although_a_search_of_the_other_servers_begins_with_no_lock) {
+    // The cursor 0 gets nothing, as among many other keys. The next one gets all locks.
+    const StandIn::Rule begins_empty = [](const std::string& request) -> std::optional<Reply> {
+        if (RespFramer::name_of(request) != "SCAN") return std::nullopt;
+        const bool is_second = mentions(request, "further");
+        std::vector<Reply> keys;
+        for (int i = 1; is_second && i <= 100; ++i)
+            keys.push_back(Reply::string("lock:" + std::to_string(i)));
+        return Reply::array({Reply::string(is_second ? "0" : "further"), Reply::array(std::move(keys))});
+    };
+    const RedisServer fullest;
+    const StandIn second{begins_empty};
+    const StandIn third{begins_empty};
+    const Names held = fill(fullest, "lock:", 100);
+    fill(fullest, "cache:", 10);
+    for (const StandIn* each : {&second, &third}) fill(each->real_server(), "lock:", 100);
+    const LockAdmin admin{{fullest.url(), second.url(), third.url()}, unhurried};
+
+    Names listed;
+    ListOptions options{.time_limit = 0s};
+    const auto read_page = [&](std::size_t size) {
+        options.page_size = size;
+        const LockPage page = admin.list(options);
+        for (const LockStatus& each : page.locks) listed.insert(each.key);
+        options.cursor = page.next;
+    };
+    read_page(5);
+    fullest.command({"FLUSHALL"});
+    read_page(100);
+    fill(fullest, "lock:", 100);
+    while (!options.cursor.empty()) read_page(100);
+    EXPECT_EQ(without_repeats(listed), held);
+}
+
 TEST(AdminList, shows_each_lock_and_job_of_a_sound_redlock_once_whoever_reads_the_pages) {
     std::array<RedisServer, 3> servers;
     const std::string urls = servers[0].url() + ' ' + servers[1].url() + ' ' + servers[2].url();

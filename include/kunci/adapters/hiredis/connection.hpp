@@ -219,6 +219,9 @@ class HiredisConnection {
     [[nodiscard]] KUNCI_INLINE Duration failover_delay() const;
 
     /// \private
+    /// Returns the number of the URL's database.
+    [[nodiscard]] KUNCI_INLINE int database() const;
+    /// \private
     /// Sets `owners` to each master once, in the order of their first slots. Returns a fault if a cluster does not tell.
     [[nodiscard]] KUNCI_INLINE std::optional<Fault> find_slot_owners(std::vector<detail::SlotOwner>& owners,
                                                                      Deadline deadline);

@@ -74,6 +74,10 @@ KUNCI_INLINE Duration HiredisConnection::failover_delay() const {
     return sentinels ? sentinels->down_after() : Duration::zero();
 }
 
+KUNCI_INLINE int HiredisConnection::database() const {
+    return state_->get().target.url.database;
+}
+
 KUNCI_INLINE std::optional<Fault> HiredisConnection::find_slot_owners(std::vector<detail::SlotOwner>& owners,
                                                                       Deadline deadline) {
     if (const auto& cluster = state_->get().cluster) return cluster->find_slot_owners(owners, deadline);

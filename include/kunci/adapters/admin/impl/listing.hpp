@@ -198,10 +198,16 @@ class Listing {
     [[nodiscard]] bool lacks_locks_of(std::size_t other) const {
         std::vector<std::string> sample;
         try {
-            const Outcome outcome = SearchedMaster{servers_, other, {}}.scan("0", pattern_, largest_count);
-            const std::vector<Reply>& parts = outcome.reply().elements();
-            if (parts.size() != 2) return false;
-            sample = keys_with_name(parts[1].elements());
+            const SearchedMaster master{servers_, other, {}};
+            // Where few locks lie among many other keys, most replies of SCAN are empty.
+            std::string position = "0";
+            do {
+                const Outcome outcome = master.scan(position, pattern_, largest_count);
+                const std::vector<Reply>& parts = outcome.reply().elements();
+                if (parts.size() != 2 || parts[0].text().empty()) return false;
+                position = parts[0].text();
+                sample = keys_with_name(parts[1].elements());
+            } while (sample.empty() && position != "0");
         } catch (const MasterFailed&) {
             return false;  // the search of that server will report it
         }

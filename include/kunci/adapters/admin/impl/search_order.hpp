@@ -8,6 +8,7 @@
 #include <kunci/adapters/admin/impl/servers.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/connection/server_info.hpp>
 #include <kunci/detail/whole_number.hpp>
 
 #include <algorithm>
@@ -21,7 +22,7 @@
 
 namespace kunci::detail::admin {
 
-/// How many keys each server of a Redlock has now.
+/// How many keys each server of a Redlock has now, in the database of its URL.
 class KeyCounts {
   public:
     /// It sends INFO and not DBSIZE, because a list needs that right anyway.
@@ -30,7 +31,7 @@ class KeyCounts {
         for (std::size_t server = 0; server < servers.size(); ++server) {
             const Outcome& info = outcomes[server].of_commands.front();
             if (cursor.is_left(server) && !servers.error_in(server, info))
-                counts_[server] = keys_in(info.reply().text());
+                counts_[server] = keys_in(info.reply().text(), servers[server].database());
         }
     }
 
@@ -48,15 +49,13 @@ class KeyCounts {
     }
 
   private:
-    /// Each database has a line such as "db0:keys=12,expires=3".
-    [[nodiscard]] static std::uint64_t keys_in(std::string_view info) {
-        constexpr std::string_view field = ":keys=";
-        std::uint64_t sum = 0;
-        for (std::size_t at = info.find(field); at != std::string_view::npos; at = info.find(field)) {
-            info.remove_prefix(at + field.size());
-            sum += whole_number<std::uint32_t>(info.substr(0, info.find(','))).value_or(0);
-        }
-        return sum;
+    /// Each database that has keys has a line such as "db0:keys=12,expires=3".
+    [[nodiscard]] static std::uint64_t keys_in(std::string_view info, int database) {
+        constexpr std::string_view field = "keys=";
+        std::string_view line = info_field(info, "db" + std::to_string(database)).value_or("");
+        if (!line.starts_with(field)) return 0;
+        line.remove_prefix(field.size());
+        return whole_number<std::uint32_t>(line.substr(0, line.find(','))).value_or(0);
     }
 
     std::vector<std::optional<std::uint64_t>> counts_;
