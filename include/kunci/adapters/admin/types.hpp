@@ -38,7 +38,8 @@ struct LockStatus {
     /// has up to 1600 hexadecimal digits, except from `LockAdmin::select()`. It is empty if there is nothing that could
     /// be broken.
     std::string tenure = {};
-    /// What `LockOperations::holders()` would return. Empty if that cannot be read, as without scripts.
+    /// What `LockOperations::holders()` would return. Empty if that cannot be read, as without scripts. The waiters, and
+    /// the holders of a shared lock, are read a round trip later than all else.
     std::optional<LockHolders> holders = std::nullopt;
 
     /// On how many servers the key has its most common value.

@@ -5,8 +5,12 @@
 #include <kunci/adapters/admin/impl/server_calls.hpp>
 #include <kunci/adapters/admin/impl/servers.hpp>
 #include <kunci/adapters/admin/types.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/companion_key.hpp>
+#include <kunci/detail/token_kind.hpp>
+#include <kunci/detail/whole_number.hpp>
 #include <kunci/engine/protocol/queries/holders_query.hpp>
+#include <kunci/engine/scripts/queue_functions.hpp>
 #include <kunci/engine/scripts/sha1.hpp>
 #include <kunci/lock_holders.hpp>
 #include <kunci/lock_token.hpp>
@@ -15,12 +19,14 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace kunci::detail::admin {
@@ -124,6 +130,27 @@ void in_rounds(std::span<Item> all, const auto& use) {
     return reading;
 }
 
+/// Like `Servers::read`, but reads a key again that has changed between its value and its time left. It gives up on one
+/// that does so each time.
+[[nodiscard]] inline std::vector<Copies> read_unchanged(const Servers& servers,
+                                                        const std::vector<std::string>& keys) {
+    constexpr int most_repeats = 3;
+    std::vector<Copies> all = servers.read(keys, {});
+    for (int repeat = 0; repeat < most_repeats; ++repeat) {
+        std::vector<Copies*> changed;
+        std::vector<std::string> their_keys;
+        for (Copies& each : all) {
+            if (std::ranges::none_of(each.found, &Copy::is_new)) continue;
+            changed.push_back(&each);
+            their_keys.push_back(each.key);
+        }
+        if (changed.empty()) break;
+        std::vector<Copies> again = servers.read(their_keys, {});
+        for (std::size_t i = 0; i < changed.size(); ++i) *changed[i] = std::move(again[i]);
+    }
+    return all;
+}
+
 /// Reads the keys of the locks `names`. Their `tenure` is complete only after `add_tenures`.
 [[nodiscard]] inline std::vector<Reading> read_locks(const Servers& servers,
                                                      std::span<const std::string> names) {
@@ -131,7 +158,7 @@ void in_rounds(std::span<Item> all, const auto& use) {
     in_rounds(names, [&](std::span<const std::string> some) {
         std::vector<std::string> keys;
         for (const std::string& name : some) keys.push_back(servers.key_prefix() + name);
-        const std::vector<Copies> copies = servers.read(keys, {});
+        const std::vector<Copies> copies = read_unchanged(servers, keys);
         for (std::size_t i = 0; i < some.size(); ++i) readings.push_back(reading_of(some[i], copies[i]));
     });
     return readings;
@@ -158,6 +185,30 @@ inline void run_together(const Servers& servers, std::span<protocol::HoldersQuer
     }
 }
 
+/// Returns the holders of a key that was a string or missing, as they were when it was read. A busy lock has changed hands
+/// by the time of the script's answer, which is `later`.
+[[nodiscard]] inline LockHolders holders_when_read(const Reading& reading, const LockHolders& later) {
+    using State = LockStatus::State;
+    const LockStatus& lock = reading.status;
+    KUNCI_ASSERT(!lock.has_other_type && lock.state != State::unknown);
+    // On a Redlock, keys that have no quorum may still keep everybody out.
+    const bool is_taken = lock.state != State::free || (lock.on_servers > 0 && later.locked);
+    if (!is_taken) return {.waiters = later.waiters};
+    LockHolders holders{.locked = true, .limit = 1, .waiters = later.waiters};
+    if (lock.state == State::released) holders.kept = 1;
+    if (lock.state != State::held) return holders;
+    const std::string& value = reading.secrets.front();
+    if (!scripts::is_name_of_waiter(value)) {
+        holders.count = 1;
+        holders.list = {{lock.label, lock.time_left}};
+        return holders;
+    }
+    holders.reserved = 1;
+    holders.shared = is_shared(value);
+    if (holders.shared) holders.limit = whole_number<std::int64_t>(kind_of(value).substr(1));
+    return holders;
+}
+
 inline void note_holders(Reading& reading, const protocol::HoldersQuery& query, const Servers& servers) {
     using State = LockStatus::State;
     LockStatus& lock = reading.status;
@@ -166,6 +217,7 @@ inline void note_holders(Reading& reading, const protocol::HoldersQuery& query, 
         const auto failure = query.failure([&](std::size_t server) { return servers[server].address(); });
         lock.errors.emplace_back(failure.code, failure.what, failure.nodes);
     }
+    if (lock.holders && !lock.has_other_type) lock.holders = holders_when_read(reading, *lock.holders);
     if (!lock.holders || lock.state != State::foreign || !lock.has_other_type) return;
     const LockHolders& holders = *lock.holders;
     if (!holders.locked) {  // it has ended since the GET
