@@ -265,6 +265,7 @@ TEST_F(PeriodicJobs, have_a_record_that_is_no_lock_to_lists_and_bulk_breaks) {
     const LockAdmin admin{server.url(), unhurried};
     const LockPage page = admin.list();
     EXPECT_TRUE(page.locks.empty() && page.jobs.empty());
+    EXPECT_EQ(page.run_every_jobs, std::vector<std::string>{"job"});
     EXPECT_TRUE(admin.select({.everything = true}).locks.empty());
     const auto seen = admin.status_of_all({"job@kunci-next-run"});
     EXPECT_GT(seen.at(0).time_left, 30min);

@@ -70,7 +70,7 @@ class LockAdmin {
     [[nodiscard]] KUNCI_ADMIN_INLINE std::vector<LockStatus> status_of_all(
         const std::vector<std::string>& keys) const;
 
-    /// Returns one page of the locks that are taken. The servers keep nothing between two pages.
+    /// Returns one page of the locks that are taken or waited for. The servers keep nothing between two pages.
     ///
     /// It searches all keys with SCAN, so it does not block the server. A lock that is held from the first page to the
     /// last is listed, and any lock may be listed again.

@@ -76,6 +76,9 @@ struct ListOptions {
     /// If true, each `LockStatus` has only its `key`. That is much faster, since only keys whose names end in a time are
     /// read. But it also lists keys that are no held lock.
     bool names_only = false;
+    /// If true, the page has only `LockPage::contended`. It may change from one page to the next, so a caller that has seen
+    /// enough locks can go on with the same cursor.
+    bool contended_only = false;
 };
 
 /// One page of a list of locks.
@@ -92,6 +95,11 @@ struct LockPage {
     std::vector<Error> errors = {};
     /// Whether locks may be missing for those reasons. Only with `ListOptions::allow_partial`.
     bool is_partial = false;
+    /// The names of the locks that have a queue of waiters, **also of those that are free for a moment**. One that is taken
+    /// is also in `locks`, maybe on another page. They count towards the size of the page.
+    std::vector<std::string> contended = {};
+    /// The names of the jobs for which `run_every` has a record. They count towards the size of the page.
+    std::vector<std::string> run_every_jobs = {};
 };
 
 /// Which locks `LockAdmin::select()` finds: those that meet each condition that is set. A text that is set must not be

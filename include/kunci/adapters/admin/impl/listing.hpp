@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/adapters/admin/impl/cursor.hpp>
+#include <kunci/adapters/admin/impl/key_filter.hpp>
 #include <kunci/adapters/admin/impl/own_keys.hpp>
 #include <kunci/adapters/admin/impl/readings.hpp>
 #include <kunci/adapters/admin/impl/search_order.hpp>
@@ -83,13 +84,18 @@ class Listing {
     struct Found {
         std::vector<std::string> locks = {};
         std::vector<std::string> jobs = {};
-
-        [[nodiscard]] std::size_t size() const { return locks.size() + jobs.size(); }
+        std::vector<std::string> run_every_jobs = {};
+        std::vector<std::string> contended = {};
     };
+
+    /// For a `Found` or a `LockPage`.
+    [[nodiscard]] static std::size_t size_of(const auto& all) {
+        return all.locks.size() + all.jobs.size() + all.run_every_jobs.size() + all.contended.size();
+    }
 
     [[nodiscard]] bool is_done() const { return cursor_.server == servers_.size(); }
     [[nodiscard]] bool is_redlock() const { return servers_.size() > 1; }
-    [[nodiscard]] std::size_t size() const { return page_.locks.size() + page_.jobs.size(); }
+    [[nodiscard]] std::size_t size() const { return size_of(page_); }
 
     /// Sends one SCAN, or moves on to the next server.
     void take_step() {
@@ -202,11 +208,11 @@ class Listing {
             // Where few locks lie among many other keys, most replies of SCAN are empty.
             std::string position = "0";
             do {
-                const Outcome outcome = master.scan(position, pattern_, largest_count);
+                const Outcome outcome = master.scan(position, filter_.pattern_of_locks(), largest_count);
                 const std::vector<Reply>& parts = outcome.reply().elements();
                 if (parts.size() != 2 || parts[0].text().empty()) return false;
                 position = parts[0].text();
-                sample = keys_with_name(parts[1].elements());
+                sample = wanted_among(parts[1].elements());
             } while (sample.empty() && position != "0");
         } catch (const MasterFailed&) {
             return false;  // the search of that server will report it
@@ -252,8 +258,8 @@ class Listing {
         if (parts.size() != 2 || parts[0].text().empty()) master.refuse(outcome.reply(), "SCAN");
         const Found found = sort_out(parts[1].elements());
         // The locks may lie densely behind many other keys. The same cursor then gets a lower COUNT.
-        const bool is_too_many = found.size() > size_of_step() + size_of_step() / 2 + 20;
-        note_density(found.size(), count);
+        const bool is_too_many = size_of(found) > size_of_step() + size_of_step() / 2 + 20;
+        note_density(size_of(found), count);
         if (is_too_many && count_for_step() < count) return false;
         page_.keys_searched += count;
         cursor_.of_scan = parts[0].text();
@@ -290,33 +296,50 @@ class Listing {
         }
     }
 
-    /// Leaves out a key that is only the key prefix, because no lock has an empty name.
-    [[nodiscard]] std::vector<std::string> keys_with_name(const std::vector<Reply>& scanned) const {
+    [[nodiscard]] std::vector<std::string> wanted_among(const std::vector<Reply>& scanned) const {
         std::vector<std::string> keys;
         for (const Reply& key : scanned) {
-            if (key.text().size() > servers_.key_prefix().size()) keys.push_back(key.text());
+            if (filter_.accepts(key.text())) keys.push_back(key.text());
         }
         return keys;
     }
 
     [[nodiscard]] Found sort_out(const std::vector<Reply>& scanned) const {
-        std::vector<std::string> keys = keys_with_name(scanned);
-        if (leaves_out_repeats_) keys = not_yet_found(servers_, cursor_, std::move(keys));
         Found found;
+        // A Redlock has each queue on one server only, so there are no repeats to leave out.
+        for (const Reply& key : scanned) {
+            if (auto name = filter_.lock_of_mark(key.text())) found.contended.push_back(*std::move(name));
+        }
+        if (options_.contended_only) return found;
+        std::vector<std::string> keys = wanted_among(scanned);
+        if (leaves_out_repeats_) keys = not_yet_found(servers_, cursor_, std::move(keys));
         for (const std::string& key : keys) {
-            std::string name = key.substr(servers_.key_prefix().size());
+            std::string name = filter_.name_of(key);
             if (!is_bookkeeping(key)) {
                 found.locks.push_back(std::move(name));
-            } else if (name.ends_with(last_runs_suffix) && name != last_runs_suffix) {
+            } else if (cut_suffix(name, last_runs_suffix)) {
                 found.jobs.push_back(std::move(name));
+            } else if (cut_suffix(name, next_run_suffix)) {
+                found.run_every_jobs.push_back(std::move(name));
             }
         }
         return found;
     }
 
+    /// Returns false, and changes nothing, unless `name` is some text and `suffix`.
+    [[nodiscard]] static bool cut_suffix(std::string& name, std::string_view suffix) {
+        if (!name.ends_with(suffix) || name == suffix) return false;
+        name.resize(name.size() - suffix.size());
+        return true;
+    }
+
     void add(const Found& found) {
-        for (const std::string& name : found.jobs)
-            page_.jobs.push_back(name.substr(0, name.size() - last_runs_suffix.size()));
+        const auto append = [](std::vector<std::string>& all, const std::vector<std::string>& more) {
+            all.insert(all.end(), more.begin(), more.end());
+        };
+        append(page_.jobs, found.jobs);
+        append(page_.run_every_jobs, found.run_every_jobs);
+        append(page_.contended, found.contended);
         for (LockStatus& each : statuses_of(found.locks)) page_.locks.push_back(std::move(each));
     }
 
@@ -358,20 +381,12 @@ class Listing {
                lock.secrets.front().starts_with(time_slot_mark);
     }
 
-    /// Escapes the characters that a glob pattern would interpret.
-    [[nodiscard]] static std::string literally(std::string_view text) {
-        std::string pattern;
-        for (const char each : text) {
-            if (std::string_view{"*?[]\\"}.find(each) != std::string_view::npos) pattern += '\\';
-            pattern += each;
-        }
-        return pattern;
-    }
-
     const Servers& servers_;
     const ListOptions& options_;
     const bool leaves_out_repeats_;
-    const std::string pattern_ = literally(servers_.key_prefix() + options_.prefix) + '*';
+    const KeyFilter filter_{servers_.key_prefix(), options_.prefix};
+    const std::string pattern_ =
+        options_.contended_only ? filter_.pattern_of_marks() : filter_.pattern_of_both();
     Cursor cursor_;
     std::optional<std::vector<SlotOwner>> owners_;  // of the cursor's server
     bool is_first_step_ = true;
