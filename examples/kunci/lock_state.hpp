@@ -1,15 +1,17 @@
 #pragma once
 
-// Adds to the status of a lock what only the command shows: its fencing counter, and the records of `kunci run`.
+// Adds to the status of a lock what only the command shows: its fencing counter, and the records of its job.
 
 #include <kunci/adapters/admin/impl/readings.hpp>
 #include <kunci/admin.hpp>
+#include <kunci/detail/companion_key.hpp>
 
 #include "answers.hpp"
 #include "durations.hpp"
 #include "history.hpp"
 #include "last_runs.hpp"
 #include "leftover.hpp"
+#include "next_run.hpp"
 #include "record.hpp"
 #include "server_set.hpp"
 
@@ -21,6 +23,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -34,6 +37,7 @@ struct LockState : LockStatus {
     Record history_record = {};
     History history = {};  ///< What `history_record` says.
     LastRuns last_runs = {};
+    std::optional<NextRun> next_run = std::nullopt;  ///< Of `run_every`.
 
     [[nodiscard]] bool may_be_shared() const { return detail::admin::may_be_shared(*this); }
     /// True for a foreign key that expires. Whatever its value or type, that is a lock that is held.
@@ -54,7 +58,7 @@ struct LockState : LockStatus {
     /// True if there is a sign that a lock of this name is in use.
     [[nodiscard]] bool is_in_use() const {
         return on_servers > 0 || fencing_token > 0 || !history_record.document().is_null() ||
-               !last_runs.empty();
+               !last_runs.empty() || next_run;
     }
 };
 
@@ -106,18 +110,26 @@ inline void note_running(LastRuns& runs, const LockStatus& lock, const History& 
     std::vector<LockState> states;
     detail::admin::in_rounds(std::span{locks}, [&](std::span<LockStatus> some) {
         std::vector<std::string> wanted;
-        for (const LockStatus& each : some)
+        for (const LockStatus& each : some) {
             std::ranges::move(keys_of_records(servers, each.key), std::back_inserter(wanted));
+            for (const std::string_view suffix : {detail::next_run_suffix, detail::run_request_suffix})
+                wanted.push_back(servers.key_prefix() + each.key + std::string{suffix});
+        }
         const std::vector<Copies> all = in_one_call.read(wanted, {});
         const std::size_t per_lock = wanted.size() / some.size();
-        for (std::size_t i = 0; i < some.size(); ++i)
-            states.push_back(state_of(std::move(some[i]), std::span{all}.subspan(i * per_lock, per_lock)));
+        for (std::size_t i = 0; i < some.size(); ++i) {
+            const std::span records = std::span{all}.subspan(i * per_lock, per_lock);
+            LockState& lock = states.emplace_back(state_of(std::move(some[i]), records));
+            const std::span of_run_every = records.last(2);
+            lock.next_run =
+                next_run_in(status_in(lock.key, of_run_every[0]), status_in(lock.key, of_run_every[1]));
+        }
     });
     return states;
 }
 
 /// Reads a lock and its records in one round trip, and its holders only if GET cannot tell them. The result is not for a
-/// break: only an exclusive holder has its whole tenure.
+/// break: only an exclusive holder has its whole tenure. It has no `next_run`.
 [[nodiscard]] inline LockState glance_at(const ServerSet& servers, const std::string& key,
                                          const Haste& haste) {
     std::vector<std::string> keys = keys_of_records(servers, key);

@@ -49,6 +49,7 @@ class LockRow {
 
     [[nodiscard]] std::string time_left() const {
         if (lock_.state == State::unknown) return unknown;
+        if (lock_.is_free()) return none;
         return lock_.never_ends() || is_stuck() ? "unlimited" : readable(lock_.time_left);
     }
 

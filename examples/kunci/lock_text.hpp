@@ -8,7 +8,7 @@
 #include "last_runs.hpp"
 #include "lock_state.hpp"
 #include "messages.hpp"
-#include "table.hpp"
+#include "next_run.hpp"
 #include "terminal_width.hpp"
 
 #include <algorithm>
@@ -146,7 +146,7 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
     if (const auto leftover = lock.leftover())
         line("kept by", printable(leftover->text()) + ", which the command has left behind");
     if (const std::size_t waiters = holders.waiters.value_or(0); waiters > 0)
-        line("waiters", std::to_string(waiters));
+        line("waiters", counted(waiters, "client"));
     if (const auto age = age_of(lock); age && !lock.is_reserved())
         line("held for", age->text() + ", since " + age->since());
     if (const auto usual = lock.history.usual_duration()) line("usually takes", readable(*usual));
@@ -157,25 +157,11 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
     }
     if (lock.fencing_token > 0) line("last fencing token", std::to_string(lock.fencing_token));
     for (const LastRun& run : lock.last_runs) line("once per " + readable(run.period), describe(run));
-    return text.str();
-}
-
-[[nodiscard]] inline std::string result_cell(const LastRun& run) {
-    if (!run.exit_code) return run.is_running ? "running" : "end not known";
-    return *run.exit_code == 0 ? "ok" : "exit code " + std::to_string(*run.exit_code);
-}
-
-/// Returns a table with one line for each last run.
-[[nodiscard]] inline std::string tabulate_runs(const std::vector<LockState>& jobs, LineWidth limit) {
-    std::vector<Row> rows{{"JOB", "ONCE PER", "LAST RUN", "ON", "RESULT", "NEXT RUN FROM"}};
-    for (const LockState& job : jobs) {
-        for (const LastRun& run : job.last_runs) {
-            rows.push_back({printable(job.key), readable(run.period),
-                            time_of_day(on_wall_clock(run.began_at)), printable(run.holder), result_cell(run),
-                            time_of_day(on_wall_clock(run.next_at))});
-        }
+    if (const auto& next = lock.next_run) {
+        line("next run", describe(*next));
+        if (!next->last_holder.empty()) line("last run on", printable(next->last_holder));
     }
-    return Table{rows}.text(limit);
+    return text.str();
 }
 
 /// Returns the fields that come from `LockState::holders`.
@@ -230,7 +216,8 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
                 {"held_ms_is", age ? Json(age->bound.empty() ? "exact" : age->bound) : Json{}},
                 {"usual_ms", usual ? Json(usual->count()) : Json{}},
                 {"kept_by", leftover ? Json{{"pid", leftover->id}, {"name", leftover->name}} : Json{}},
-                {"once_per", json_of(lock.last_runs)}};
+                {"once_per", json_of(lock.last_runs)},
+                {"run_every", lock.next_run ? json_of(*lock.next_run) : Json{}}};
     fields.update(json_of(lock.holders));
     return fields;
 }

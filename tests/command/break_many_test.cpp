@@ -57,7 +57,7 @@ TEST_F(BreakMany, frees_the_locks_of_a_dead_host) {
 
 TEST_F(BreakMany, leaves_the_record_of_run_every_to_a_break_of_that_one_key) {
     static_cast<void>(locks_.acquire("digest@kunci-next-run", {.ttl = 1h}));
-    EXPECT_FALSE(contains(kunci_on(server_, {"status"}).out, "digest"));
+    EXPECT_FALSE(contains(kunci_on(server_, {"status"}).out, "digest@"));
     EXPECT_EQ(break_at_once({"--all"}).exit_code, 0);
     EXPECT_EQ(server_.cli({"EXISTS", "lock:digest@kunci-next-run"}), "1");
     const std::size_t writes = server_.executed("set");

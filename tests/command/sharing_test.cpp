@@ -202,7 +202,7 @@ TEST_F(Sharing, status_counts_the_waiters_of_an_ordinary_lock) {
     EXPECT_EQ(status()["holders"][0]["label"], "a");
     expect_cells(kunci_on(server_, {"status"}).out, "k",
                  {{"HOLDER", "a"}, {"STATE", "held"}, {"WAITERS", "1"}});
-    EXPECT_PRED2(contains, kunci_on(server_, {"status", "k"}).out, "\n  waiters             1\n");
+    EXPECT_PRED2(contains, kunci_on(server_, {"status", "k"}).out, "\n  waiters             1 client\n");
     EXPECT_FALSE(contains(kunci_on(server_, {"status", "--key-prefix", ""}).out, "waiters"));
 }
 

@@ -23,8 +23,8 @@ namespace kunci::test::admin {
 
 using namespace std::chrono_literals;
 
-/// Returns the status of a lock whose key has `before` for two hours. Just before the request `number`, counted from the
-/// first GET, it gets `after` for an hour.
+/// Returns the status of a lock whose key has `before` for two hours. Just before the request `number`, counted from
+/// the first GET, it gets `after` for an hour.
 LockStatus status_during_change(const std::string& before, const std::string& after, int number) {
     std::atomic<int> requests = 0;
     const StandIn server{[&](const std::string& request) -> std::optional<Reply> {

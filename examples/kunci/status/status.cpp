@@ -1,4 +1,4 @@
-// `kunci status`: prints the state of the given locks, or lists all that are held and the last run of each job.
+// `kunci status`: prints the state of the given locks, or lists the jobs and all locks that are taken or waited for.
 
 #include "../answers.hpp"
 #include "../durations.hpp"
@@ -10,14 +10,14 @@
 #include "../patience.hpp"
 #include "../server_set.hpp"
 #include "../terminal_width.hpp"
-#include "search.hpp"
+#include "job_table.hpp"
+#include "overview.hpp"
 
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <iostream>
-#include <iterator>
-#include <set>
+#include <span>
 #include <string>
 #include <thread>
 #include <vector>
@@ -26,58 +26,34 @@ namespace kunci::command {
 
 namespace {
 
-struct Overview {
-    std::vector<LockState> locks = {};
-    std::string errors = {};
-    bool is_cut_off = false;
-    bool is_reliable = true;           ///< Enough servers have answered.
-    std::vector<LockState> jobs = {};  ///< Those with a last run, held or not. Only in a list.
-    bool jobs_are_cut_off = false;
-    bool has_met_silence = false;
-};
-
-[[nodiscard]] Overview list_all(const ServerSet& servers, const std::string& prefix, std::size_t limit) {
-    const Found found = search(servers, prefix, limit);
-    const auto end_of_first = [limit](const std::set<std::string>& names) {
-        return std::next(names.begin(), static_cast<std::ptrdiff_t>(std::min(names.size(), limit)));
-    };
-    std::vector<std::string> keys;
-    std::set_union(found.locks.begin(), end_of_first(found.locks), found.jobs.begin(),
-                   end_of_first(found.jobs), std::back_inserter(keys));
-    Overview overview{.locks = read_locks(servers, keys),
-                      .errors = found.errors,
-                      .is_cut_off = found.locks.size() > limit,
-                      .is_reliable = !found.is_partial,
-                      .jobs_are_cut_off = found.jobs.size() > limit,
-                      .has_met_silence = found.has_met_silence};
-    std::ranges::copy_if(overview.locks, std::back_inserter(overview.jobs),
-                         [](const LockState& lock) { return !lock.last_runs.empty(); });
-    std::erase_if(overview.locks, [](const LockState& lock) { return lock.is_free(); });
-    overview.locks.resize(std::min(overview.locks.size(), limit));
-    overview.jobs.resize(std::min(overview.jobs.size(), limit));
-    return overview;
+[[nodiscard]] Json list_of(std::span<const LockState> locks) {
+    Json list = Json::array();
+    for (const LockState& lock : locks) list.push_back(json_of(lock));
+    return list;
 }
 
-[[nodiscard]] Overview read_overview(const ServerSet& servers, const StatusOptions& options) {
-    Overview overview = options.keys.empty() ? list_all(servers, options.prefix.value_or(""), options.limit)
-                                             : Overview{look_up(servers, options.keys)};
-    if (overview.errors.empty()) overview.errors = errors_in(overview.locks);
-    for (const LockState& lock : overview.locks) overview.has_met_silence |= has_silence(lock.errors);
-    if (std::ranges::count(overview.locks, State::unknown, &LockState::state) > 0)
-        overview.is_reliable = false;
-    return overview;
+/// Scripts rely on it that each of `locks` is taken, and that each of `jobs` has a last run. So free locks and the jobs
+/// of `run_every` have lists of their own.
+[[nodiscard]] Json json_of_list(const Overview& overview) {
+    std::vector<LockState> taken = overview.locks;
+    std::erase_if(taken, [](const LockState& lock) { return lock.is_free(); });
+    std::ranges::sort(taken, {}, &LockState::key);
+    Json document{{"locks", list_of(taken)},
+                  {"cut_off", overview.is_cut_off},
+                  {"jobs", Json::array()},
+                  {"jobs_cut_off", overview.is_cut_off || overview.jobs_are_cut_off},
+                  {"contended", list_of(std::span{overview.locks}.first(overview.contended))},
+                  {"run_every_jobs", Json::array()},
+                  {"run_every_jobs_cut_off", overview.is_cut_off || overview.run_every_jobs_are_cut_off}};
+    for (const LockState& job : overview.jobs)
+        document["jobs"].push_back({{"key", job.key}, {"once_per", json_of(job.last_runs)}});
+    for (const LockState& job : overview.run_every_jobs)
+        document["run_every_jobs"].push_back({{"key", job.key}, {"run_every", json_of(*job.next_run)}});
+    return document;
 }
 
 void print_json(const Overview& overview, const StatusOptions& options) {
-    Json document{{"locks", Json::array()}};
-    for (const LockState& lock : overview.locks) document["locks"].push_back(json_of(lock));
-    if (options.keys.empty()) {
-        document["cut_off"] = overview.is_cut_off;
-        document["jobs"] = Json::array();
-        for (const LockState& job : overview.jobs)
-            document["jobs"].push_back({{"key", job.key}, {"once_per", json_of(job.last_runs)}});
-        document["jobs_cut_off"] = overview.is_cut_off || overview.jobs_are_cut_off;
-    }
+    Json document = options.keys.empty() ? json_of_list(overview) : Json{{"locks", list_of(overview.locks)}};
     if (!overview.errors.empty()) document["error"] = overview.errors;
     print(document);
 }
@@ -94,7 +70,8 @@ void print_text(const Overview& overview, const ServerSet& servers, const Status
         std::cout << wrapped("", prints_to_terminal() ? text + " at " + servers.addresses_in_words() : text,
                              limit);
     }
-    if (!overview.jobs.empty()) std::cout << '\n' << tabulate_runs(overview.jobs, limit);
+    if (!overview.jobs.empty() || !overview.run_every_jobs.empty())
+        std::cout << '\n' << tabulate_jobs(overview.jobs, overview.run_every_jobs, limit);
 }
 
 void show(const Overview& overview, const ServerSet& servers, const StatusOptions& options) {
@@ -102,7 +79,7 @@ void show(const Overview& overview, const ServerSet& servers, const StatusOption
     std::cout.flush();
     for (const LockState& lock : overview.locks) warn_of_pattern(lock, "status");
     if (!overview.errors.empty()) say(overview.errors);
-    if (overview.is_cut_off || overview.jobs_are_cut_off)
+    if (overview.is_cut_off || overview.jobs_are_cut_off || overview.run_every_jobs_are_cut_off)
         say("there are more than " + counted(options.limit, overview.is_cut_off ? "lock" : "job") +
             "; see --limit");
 }

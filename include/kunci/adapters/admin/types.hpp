@@ -38,8 +38,8 @@ struct LockStatus {
     /// has up to 1600 hexadecimal digits, except from `LockAdmin::select()`. It is empty if there is nothing that could
     /// be broken.
     std::string tenure = {};
-    /// What `LockOperations::holders()` would return. Empty if that cannot be read, as without scripts. The waiters, and
-    /// the holders of a shared lock, are read a round trip later than all else.
+    /// What `LockOperations::holders()` would return. Empty if that cannot be read, as without scripts. The waiters,
+    /// and the holders of a shared lock, are read a round trip later than all else.
     std::optional<LockHolders> holders = std::nullopt;
 
     /// On how many servers the key has its most common value.
@@ -76,8 +76,8 @@ struct ListOptions {
     /// If true, each `LockStatus` has only its `key`. That is much faster, since only keys whose names end in a time are
     /// read. But it also lists keys that are no held lock.
     bool names_only = false;
-    /// If true, the page has only `LockPage::contended`. It may change from one page to the next, so a caller that has seen
-    /// enough locks can go on with the same cursor.
+    /// If true, the page has only `LockPage::contended`. It may change from one page to the next, so a caller that has
+    /// seen enough locks can go on with the same cursor.
     bool contended_only = false;
 };
 
@@ -95,10 +95,11 @@ struct LockPage {
     std::vector<Error> errors = {};
     /// Whether locks may be missing for those reasons. Only with `ListOptions::allow_partial`.
     bool is_partial = false;
-    /// The names of the locks that have a queue of waiters, **also of those that are free for a moment**. One that is taken
-    /// is also in `locks`, maybe on another page. They count towards the size of the page.
+    /// The names of the locks that have a queue of waiters, **also of those that are free for a moment**. One that is
+    /// taken is also in `locks`, maybe on another page. They count towards the size of the page.
     std::vector<std::string> contended = {};
-    /// The names of the jobs for which `run_every` has a record. They count towards the size of the page.
+    /// The names of the jobs for which `run_every` has a record or a request for a run. One that has both comes twice.
+    /// They count towards the size of the page.
     std::vector<std::string> run_every_jobs = {};
 };
 

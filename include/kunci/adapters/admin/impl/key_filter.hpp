@@ -13,8 +13,8 @@ namespace kunci::detail::admin {
 
 /// Which keys a list asks SCAN for, and which locks they stand for.
 ///
-/// A lock that is waited for has no key during a gap. It is then found by its mark of waiters, which lies outside the key
-/// prefix.
+/// A lock that is waited for has no key during a gap. It is then found by its mark of waiters, which lies outside the
+/// key prefix.
 class KeyFilter {
   public:
     /// `prefix`: of the locks' names.

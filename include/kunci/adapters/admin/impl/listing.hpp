@@ -319,7 +319,7 @@ class Listing {
                 found.locks.push_back(std::move(name));
             } else if (cut_suffix(name, last_runs_suffix)) {
                 found.jobs.push_back(std::move(name));
-            } else if (cut_suffix(name, next_run_suffix)) {
+            } else if (cut_suffix(name, next_run_suffix) || cut_suffix(name, run_request_suffix)) {
                 found.run_every_jobs.push_back(std::move(name));
             }
         }

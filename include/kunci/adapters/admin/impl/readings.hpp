@@ -185,8 +185,8 @@ inline void run_together(const Servers& servers, std::span<protocol::HoldersQuer
     }
 }
 
-/// Returns the holders of a key that was a string or missing, as they were when it was read. A busy lock has changed hands
-/// by the time of the script's answer, which is `later`.
+/// Returns the holders of a key that was a string or missing, as they were when it was read. A busy lock has changed
+/// hands by the time of the script's answer, which is `later`.
 [[nodiscard]] inline LockHolders holders_when_read(const Reading& reading, const LockHolders& later) {
     using State = LockStatus::State;
     const LockStatus& lock = reading.status;
