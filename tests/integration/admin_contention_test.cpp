@@ -23,8 +23,8 @@ namespace kunci::test::admin {
 
 using namespace std::chrono_literals;
 
-/// Returns the status of a lock whose key has `before` for two hours. Just before the request `number`, counted from
-/// the first GET, it gets `after` for an hour.
+/// Returns the status of a lock whose key has `before` for two hours, or a sorted set if that is empty. Just before the
+/// request `number`, counted from the first GET, it gets `after` for an hour.
 LockStatus status_during_change(const std::string& before, const std::string& after, int number) {
     std::atomic<int> requests = 0;
     const StandIn server{[&](const std::string& request) -> std::optional<Reply> {
@@ -33,7 +33,9 @@ LockStatus status_during_change(const std::string& before, const std::string& af
             server.real_server().command({"SET", "lock:k", after, "EX", "3600"});
         return std::nullopt;
     }};
-    server.real_server().command({"SET", "lock:k", before, "EX", "7200"});
+    server.real_server().command(before.empty() ? std::vector<std::string>{"ZADD", "lock:k", "1", "reader"}
+                                                : std::vector<std::string>{"SET", "lock:k", before});
+    server.real_server().command({"EXPIRE", "lock:k", "7200"});
     return LockAdmin{server.url(), unhurried}.status("k");
 }
 
@@ -48,6 +50,14 @@ TEST(AdminStatus, is_of_one_instant_whenever_the_lock_is_handed_over) {
             EXPECT_EQ(lock.is_reserved(), has_first_time == is_claimed) << number;
             EXPECT_EQ(lock.label == "web", !lock.is_reserved()) << number;
         }
+    }
+}
+
+TEST(AdminStatus, shows_the_label_and_the_time_of_a_writer_that_has_just_followed_readers) {
+    for (int number = 1; number <= 4; ++number) {
+        const LockStatus lock = status_during_change("", some_token + "/web", number);
+        EXPECT_EQ(lock.label, "web") << number;
+        EXPECT_LE(lock.time_left, 1h) << number;
     }
 }
 

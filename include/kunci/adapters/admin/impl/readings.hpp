@@ -226,6 +226,10 @@ inline void note_holders(Reading& reading, const protocol::HoldersQuery& query, 
         lock.state = State::released;
     } else if (holders.count + holders.reserved > 0 || holders.shared) {
         lock.state = State::held;
+        if (!holders.shared && !holders.list.empty()) {  // a writer has come since the GET
+            lock.label = holders.list.front().label;
+            lock.time_left = holders.list.front().time_left;
+        }
     }
 }
 
