@@ -8,6 +8,7 @@
 #include "support/queue_reaches.hpp"
 #include "support/redis_server.hpp"
 #include "support/sentinel_group.hpp"
+#include "support/server_faults.hpp"
 #include "support/slack.hpp"
 #include "support/stand_in.hpp"
 #include "support/thrown_by.hpp"
