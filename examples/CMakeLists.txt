@@ -84,6 +84,7 @@ add_example(hot_locks/stripes)
 
 add_example(monitoring/observer)
 add_example(monitoring/prometheus NEEDS prometheus-cpp::pull LAUNCHER with_scrapes)
+add_example(monitoring/readiness)
 
 add_example(services/configured_service LAUNCHER with_sigterm file)
 add_example(services/leader)
