@@ -37,7 +37,8 @@ struct LockState : LockStatus {
     Record history_record = {};
     History history = {};  ///< What `history_record` says.
     LastRuns last_runs = {};
-    std::optional<NextRun> next_run = std::nullopt;  ///< Of `run_every`.
+    std::optional<NextRun> next_run = std::nullopt;      ///< Of `run_every`.
+    std::optional<Moment> watched_since = std::nullopt;  ///< See `Sightings`.
 
     [[nodiscard]] bool may_be_shared() const { return detail::admin::may_be_shared(*this); }
     /// True for a foreign key that expires. Whatever its value or type, that is a lock that is held.

@@ -53,7 +53,11 @@ struct Age {
     const auto until_now = [](Moment since, Moment now) { return std::max(now - since, milliseconds{0}); };
     if (const auto holder = lock.recorded_holder())
         return Age{until_now(holder->since, this_moment()), holder->is_exact ? "" : "at least"};
-    if (lock.state != State::held || lock.is_shared() || lock.fencing_token <= 0) return std::nullopt;
+    if (lock.state != State::held || lock.is_shared()) return std::nullopt;
+    if (lock.fencing_token <= 0) {
+        if (!lock.watched_since) return std::nullopt;
+        return Age{until_now(*lock.watched_since, this_moment()), "at least"};
+    }
     // A fencing token is the time of its grant in microseconds. A later holder may have come without one.
     return Age{until_now(Moment{lock.fencing_token / 1000}, wall_clock()), "at most"};
 }

@@ -269,6 +269,23 @@ TEST(Listing, is_renewed_with_watch_through_an_outage) {
     EXPECT_FALSE(contains(program.out(), "\x1b"));
 }
 
+TEST(Listing, puts_the_holder_first_that_watch_has_seen_for_longest) {
+    const RedisServer server;
+    server.command({"SET", "lock:a", some_token + "/web-1", "EX", "600"});
+    server.command({"SET", "lock:hung", some_token + "/web-1", "EX", "600"});
+    Program program{server, {"status", "--watch"}};
+    static_cast<void>(program.line("hung "));
+    server.command({"SET", "lock:a", std::string(32, 'b') + "/web-2", "EX", "600"});
+    // In the update that first shows the new holder, the row of `a` is the last.
+    ASSERT_TRUE(poll_until([&] { return contains(program.out(), "web-2"); }, 60s));
+    const std::string out = program.out();
+    const std::size_t changed = out.find("web-2");
+    const std::size_t begin = out.rfind("KEY ", changed);
+    const std::string table = out.substr(begin, out.find('\n', changed) - begin);
+    EXPECT_PRED2(contains, table.substr(0, table.rfind('\n')), "at least");
+    EXPECT_FALSE(contains(table.substr(table.rfind('\n')), "at least")) << table;
+}
+
 TEST(NameWithPrefix, means_the_lock_in_status_break_and_release) {
     const RedisServer server;
     server.command({"SET", "lock:job", some_token});

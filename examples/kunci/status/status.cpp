@@ -12,6 +12,7 @@
 #include "../terminal_width.hpp"
 #include "job_table.hpp"
 #include "overview.hpp"
+#include "sightings.hpp"
 
 #include <algorithm>
 #include <chrono>
@@ -87,10 +88,17 @@ void show(const Overview& overview, const ServerSet& servers, const StatusOption
 /// Returns only when the output cannot be written.
 void watch(ServerSet& servers, const StatusOptions& options) {
     const char* separator = prints_to_terminal() ? "\x1b[H\x1b[2J" : "\n";  // clears the screen
+    Sightings sightings;
     while (std::cout) {
         const TimePoint start = SteadyClock::now();
-        const Overview overview = read_overview(servers, options);
+        Overview overview = read_overview(servers, options);
         const Duration took = SteadyClock::now() - start;
+        sightings.note(overview.locks, this_moment());
+        if (options.keys.empty()) {  // so that a hung holder rises, even if its rivals only try
+            std::ranges::stable_sort(
+                std::span{overview.locks}.subspan(overview.contended), {},
+                [](const LockState& lock) { return lock.watched_since.value_or(Moment::max()); });
+        }
         if (!options.json) std::cout << separator << time_of_day(wall_clock()) << '\n';
         show(overview, servers, options);
         // A large database is searched for at most a third of the time.
