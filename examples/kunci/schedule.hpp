@@ -56,4 +56,13 @@ struct LastRun {
     return std::max(on_schedule + delay / period * period, fired_at + period / 2);
 }
 
+/// The same for a firing that has waited for its lock, for the leeway at most. It may be nearly half a period old, so
+/// that a job which fires often would run again at once.
+[[nodiscard]] inline Moment next_run_after_wait(const std::optional<LastRun>& last, milliseconds period,
+                                                Moment fired_at, Moment now) {
+    const Moment next = next_run(last, period, fired_at, now);
+    const bool is_retry = last && !is_due(*last, fired_at, now);
+    return is_retry ? next : std::max(next, now + period / 2);
+}
+
 }  // namespace kunci::command

@@ -80,6 +80,17 @@ TEST(Schedule, runs_a_daily_job_once_a_day_in_any_two_time_zones_of_which_one_dr
     }
 }
 
+TEST(Schedule, leaves_half_a_period_after_a_run_that_has_waited_but_skips_no_regular_firing) {
+    for (const milliseconds period : periods) {
+        const LastRun last{.period = period, .began_at = 0ms, .next_at = period - leeway(period)};
+        for (const milliseconds waited : {0ms, leeway(period) / 2, leeway(period)}) {
+            const Moment next = next_run_after_wait(last, period, period, period + waited);
+            EXPECT_GE(next, period + waited + period / 2) << readable(period);
+            EXPECT_LE(next, 2 * period) << readable(period);
+        }
+    }
+}
+
 TEST(Schedule, keeps_its_limits_however_often_the_job_fires) {
     std::mt19937_64 random{44};
     for (const milliseconds period : periods) {
