@@ -65,6 +65,16 @@ namespace kunci::command {
            "--retry-failed";
 }
 
+/// Returns a complaint for a reader that only a waiter has kept out. No machine does its work, nor any other instead.
+[[nodiscard]] inline std::optional<std::string> complaint_about_waiter(const LockState& lock,
+                                                                       const RunOptions& options) {
+    const bool could_share =
+        options.lock.shared && !options.lock.limit && lock.is_shared() && !lock.holders->limit;
+    if (!could_share || lock.holders->waiters.value_or(0) == 0) return std::nullopt;
+    return "the command is skipped, since a writer waits for the lock: " + holder_in_words(lock) +
+           "; see kunci status, and --wait-timeout";
+}
+
 /// For a job with --once-per that no machine has begun, and that has stopped waiting for its lock.
 [[nodiscard]] inline std::string complaint_about_due_job(const LockState& lock, milliseconds waited) {
     return "the job is due, but is skipped after a wait of " + readable(waited) + ": " +
