@@ -96,10 +96,10 @@ struct LockPage {
     /// Whether locks may be missing for those reasons. Only with `ListOptions::allow_partial`.
     bool is_partial = false;
     /// The names of the locks that have a queue of waiters, **also of those that are free for a moment**. One that is
-    /// taken is also in `locks`, maybe on another page. They count towards the size of the page.
+    /// taken is also in `locks`, maybe on another page. They do not count towards the size of the page.
     std::vector<std::string> contended = {};
     /// The names of the jobs for which `run_every` has a record or a request for a run. One that has both comes twice.
-    /// They count towards the size of the page.
+    /// They do not count towards the size of the page.
     std::vector<std::string> run_every_jobs = {};
 };
 

@@ -86,16 +86,14 @@ class Listing {
         std::vector<std::string> jobs = {};
         std::vector<std::string> run_every_jobs = {};
         std::vector<std::string> contended = {};
-    };
 
-    /// For a `Found` or a `LockPage`.
-    [[nodiscard]] static std::size_t size_of(const auto& all) {
-        return all.locks.size() + all.jobs.size() + all.run_every_jobs.size() + all.contended.size();
-    }
+        /// The other names cost no request, and must not crowd the locks out of a page.
+        [[nodiscard]] std::size_t size() const { return locks.size() + jobs.size(); }
+    };
 
     [[nodiscard]] bool is_done() const { return cursor_.server == servers_.size(); }
     [[nodiscard]] bool is_redlock() const { return servers_.size() > 1; }
-    [[nodiscard]] std::size_t size() const { return size_of(page_); }
+    [[nodiscard]] std::size_t size() const { return page_.locks.size() + page_.jobs.size(); }
 
     /// Sends one SCAN, or moves on to the next server.
     void take_step() {
@@ -258,8 +256,8 @@ class Listing {
         if (parts.size() != 2 || parts[0].text().empty()) master.refuse(outcome.reply(), "SCAN");
         const Found found = sort_out(parts[1].elements());
         // The locks may lie densely behind many other keys. The same cursor then gets a lower COUNT.
-        const bool is_too_many = size_of(found) > size_of_step() + size_of_step() / 2 + 20;
-        note_density(size_of(found), count);
+        const bool is_too_many = found.size() > size_of_step() + size_of_step() / 2 + 20;
+        note_density(found.size(), count);
         if (is_too_many && count_for_step() < count) return false;
         page_.keys_searched += count;
         cursor_.of_scan = parts[0].text();
