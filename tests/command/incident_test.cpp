@@ -73,7 +73,7 @@ TEST(Contention, is_shown_in_a_list_that_is_cut_off) {
     for (const int i : {1, 2, 3, 4}) add_waiters(server, "stock:" + std::to_string(i), i);
     const Result result = kunci_on(server, {"status", "--limit", "3"});
     EXPECT_EQ(keys_in(result.out), (Arguments{"stock:4", "stock:3", "stock:2"}));
-    EXPECT_EQ(result.err, "kunci: there are more than 3 locks; see --limit\n");
+    EXPECT_EQ(result.err, "kunci: there are more than 3 locks, and jobs may be missing; see --limit\n");
     EXPECT_LT(server.executed("evalsha"), 20U) << "the other locks are not read";
 }
 

@@ -31,6 +31,7 @@ struct Overview {
     std::vector<LockState> run_every_jobs = {};  ///< Those with a next run, held or not.
     bool jobs_are_cut_off = false;
     bool run_every_jobs_are_cut_off = false;
+    bool may_lack_jobs = false;  ///< Because there are too many locks.
 };
 
 /// Returns how many clients wait for `lock`, with those whose turn has just come. For a user who cannot read the queue,
@@ -48,7 +49,8 @@ struct Overview {
                       .is_reliable = !found.is_partial,
                       .has_met_silence = found.has_met_silence,
                       .jobs_are_cut_off = found.jobs.is_cut_off(),
-                      .run_every_jobs_are_cut_off = found.run_every_jobs.is_cut_off()};
+                      .run_every_jobs_are_cut_off = found.run_every_jobs.is_cut_off(),
+                      .may_lack_jobs = found.may_lack_jobs};
     for (LockState& lock : read_locks(servers, found.all_names())) {
         if (!lock.last_runs.empty() && overview.jobs.size() < limit) overview.jobs.push_back(lock);
         if (lock.next_run && overview.run_every_jobs.size() < limit) overview.run_every_jobs.push_back(lock);

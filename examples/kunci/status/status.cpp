@@ -82,7 +82,7 @@ void show(const Overview& overview, const ServerSet& servers, const StatusOption
     if (!overview.errors.empty()) say(overview.errors);
     if (overview.is_cut_off || overview.jobs_are_cut_off || overview.run_every_jobs_are_cut_off)
         say("there are more than " + counted(options.limit, overview.is_cut_off ? "lock" : "job") +
-            "; see --limit");
+            (overview.may_lack_jobs ? ", and jobs may be missing" : "") + "; see --limit");
 }
 
 /// Returns only when the output cannot be written.
