@@ -63,9 +63,17 @@ TEST_F(BreakMany, leaves_the_record_of_run_every_to_a_break_of_that_one_key) {
     const std::size_t writes = server_.executed("set");
     const Result result = kunci_on(server_, {"break", "digest@kunci-next-run", "--yes"});
     EXPECT_EQ(result.err, "");
-    EXPECT_PRED2(contains, result.out, "runs the job within a minute");
+    EXPECT_PRED2(contains, result.out, "a run is requested");
     EXPECT_EQ(server_.executed("set"), writes + 1) << "only the request: nobody would hear a notice";
     EXPECT_EQ(server_.cli({"EXISTS", "lock:digest@kunci-next-run"}), "0");
+}
+
+TEST_F(BreakMany, leaves_it_to_a_single_break_to_request_a_run_while_the_record_is_lost) {
+    static_cast<void>(break_at_once({"digest@kunci-next-run", "other@kunci-next-run"}));
+    EXPECT_EQ(server_.cli({"EXISTS", "lock:digest@kunci-run-now"}), "0");
+    EXPECT_PRED2(contains, kunci_on(server_, {"break", "digest@kunci-next-run", "--yes"}).out,
+                 "a run is requested");
+    EXPECT_EQ(server_.cli({"EXISTS", "lock:digest@kunci-run-now"}), "1");
 }
 
 TEST_F(BreakMany, spares_foreign_keys_and_records) {

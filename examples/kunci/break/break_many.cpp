@@ -43,7 +43,8 @@ constexpr Fate was_free{"was_free", "free already", 0};
 constexpr Fate changed_hands{"changed_hands", "not broken: it has changed hands in the meantime",
                              exit_code::failure};
 constexpr Fate being_broken{"being_broken", words_of_earlier_break, exit_code::failure};
-constexpr Fate spared{"spared", "spared: it is no lock of kunci, or a record of --once-per", 0};
+constexpr Fate spared{"spared", "spared: it is no lock of kunci, or a record of a job, which is broken alone",
+                      0};
 constexpr Fate other_holder{"other_holder", "not broken: no holder has such a label", exit_code::failure};
 constexpr Fate unknown{"unknown", "it may be broken or not", exit_code::trouble};
 }  // namespace fate

@@ -5,6 +5,7 @@
 
 #include <array>
 #include <charconv>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -94,6 +95,8 @@ inline constexpr std::string_view next_run_suffix = "@kunci-next-run";
 /// request tells a record that was removed on purpose from one that Redis has lost.
 inline constexpr std::string_view run_request_suffix = "@kunci-run-now";
 inline constexpr std::string_view run_request_token = "00000000000000000000000000000002/run requested";
+/// The least for which a request lasts. Each process looks for the record several times meanwhile.
+inline constexpr std::chrono::minutes ttl_of_run_request{5};
 
 /// Returns the key that stores the last fencing token of a lock.
 [[nodiscard]] inline CompanionKey fencing_counter(std::string_view lock_key) {

@@ -51,57 +51,82 @@ class JobRecord {
     /// Throws `std::invalid_argument` if the record cannot be written.
     void validate() const { locks_.validate(key_, {.ttl = ttl_}); }
 
-    /// Empty if there is no record, and after a failure.
-    [[nodiscard]] std::optional<std::chrono::milliseconds> read_time_left(const std::stop_token& stop) {
+    /// Restores a lost record, also while the job's lock is taken. Empty if a run is due or requested, and after a
+    /// failure.
+    [[nodiscard]] std::optional<std::chrono::milliseconds> read_time_left(const std::stop_token& stop) try {
         if (may_have_left_orphan_) request_run(stop);
-        std::error_code error;
         const TimePoint asked_at = locks_.now();
-        const std::optional<LockHolders> record = locks_.engine_->holders(key_, stop, &error);
-        if (!record || record->list.empty()) return std::nullopt;
-        const LockHolder& last_run = record->list.front();
-        remember(asked_at, last_run.time_left);
-        label_ = LockLabel::fit(last_run.label);
-        return last_run.time_left;
+        const std::optional<LockHolders> record = read(key_, stop);
+        if (!record) return std::nullopt;
+        if (!record->list.empty()) {
+            due_at_ = saturating_add(asked_at, TimeSpan{record->list.front().time_left});
+            label_ = LockLabel::fit(record->list.front().label);
+            return record->list.front().time_left;
+        }
+        if (record->locked || !is_early()) return std::nullopt;
+        const std::optional<bool> is_requested = read_request(stop);
+        if (is_requested == true) due_at_.reset();
+        return is_requested == false ? restore(stop) : std::nullopt;
+    } catch (const Error&) {
+        return std::nullopt;
     }
 
     /// Writes the record of a new run, if one is due or requested. Otherwise it restores a lost record. Throws `Error`.
     /// REQUIRES: this thread holds the job's lock, and `stop` is the work's token.
     [[nodiscard]] Claim claim_run(const LockLabel& label, const std::stop_token& stop) {
-        const bool is_early = time_until_due() >= shortest_period;
-        const bool is_requested = is_early && has_request(stop);
+        bool is_requested = false;
+        if (is_early()) {
+            is_requested = find_request(stop);
+            if (!is_requested) return {.time_left = restore(stop)};
+        }
         const TimePoint asked_at = locks_.now();
         try {
-            if (is_early && !is_requested) return restore(stop);
             if (!write(label, stop)) return {};
         } catch (const LockAcquisitionFailed& refusal) {
-            if (may_have_left_orphan_ || !refusal.holder_ttl()) return {};
-            remember(asked_at, *refusal.holder_ttl());
-            return {.time_left = refusal.holder_ttl()};
+            if (may_have_left_orphan_) return {};
+            return {.time_left = note_refusal(refusal, asked_at)};
         }
+        // Any run serves a request. One that stayed would let a later loss of the record start another run.
+        if (is_requested || (!due_at_ && read_request(stop) == true)) remove_request();
         due_at_ = saturating_add(asked_at, ttl_);
         label_ = label;
-        if (is_requested) remove_request();
         return {.is_granted = true};
     }
 
   private:
-    /// Each process looks for the record, and tries the job's lock, several times before this ends.
-    static constexpr Duration ttl_of_own_request = std::chrono::minutes{5};
-
-    /// A record of a longer period is not restored in full, since that period may have been a mistake.
-    void remember(TimePoint asked_at, std::chrono::milliseconds time_left) {
-        due_at_ = saturating_add(asked_at, std::min(TimeSpan{time_left}, TimeSpan{ttl_}));
+    [[nodiscard]] std::optional<LockHolders> read(const std::string& key, const std::stop_token& stop) const {
+        std::error_code error;
+        return locks_.engine_->holders(key, stop, &error);
     }
 
+    /// It is one period at most. The record may be of a longer one, which may have been a mistake.
     [[nodiscard]] std::chrono::milliseconds time_until_due() const {
-        return std::chrono::ceil<std::chrono::milliseconds>(saturating_until(locks_.now(), due_at_));
+        const Duration left = saturating_until(locks_.now(), due_at_.value_or(TimePoint::min()));
+        return std::chrono::ceil<std::chrono::milliseconds>(std::min(left, ttl_));
     }
 
-    [[nodiscard]] Claim restore(const std::stop_token& stop) {
+    [[nodiscard]] bool is_early() const { return time_until_due() >= shortest_period; }
+
+    /// Returns the time left of the record, if that is known. Throws `Error`.
+    [[nodiscard]] std::optional<std::chrono::milliseconds> restore(const std::stop_token& stop) {
+        const TimePoint asked_at = locks_.now();
         const std::chrono::milliseconds left = time_until_due();
-        if (left >= shortest_period)
+        if (left < shortest_period) return left;
+        try {
             static_cast<void>(locks_.acquire(key_, {.ttl = left, .cancel = stop, .label = label_}));
-        return {.time_left = left};
+        } catch (const LockAcquisitionFailed& refusal) {
+            return note_refusal(refusal, asked_at);
+        }
+        due_at_ = std::min(due_at_.value_or(TimePoint::max()), saturating_add(asked_at, left));
+        return left;
+    }
+
+    /// Returns the time left of the record that is in the way, if that is known.
+    [[nodiscard]] std::optional<std::chrono::milliseconds> note_refusal(const LockAcquisitionFailed& refusal,
+                                                                        TimePoint asked_at) {
+        const std::optional<std::chrono::milliseconds> left = refusal.holder_ttl();
+        if (left) due_at_ = saturating_add(asked_at, TimeSpan{*left});
+        return left;
     }
 
     /// Returns false if the work is not to run after all.
@@ -117,9 +142,17 @@ class JobRecord {
         throw;
     }
 
-    /// It tries the key, since a server without scripts shows no holders. Only a holder of the job's lock does that, so
-    /// nobody takes the try for a request.
-    [[nodiscard]] bool has_request(const std::stop_token& stop) try {
+    /// Empty after a failure.
+    [[nodiscard]] std::optional<bool> read_request(const std::stop_token& stop) const {
+        const std::optional<LockHolders> request = read(request_, stop);
+        if (!request) return std::nullopt;
+        return !request->list.empty() && request->list.front().label == label_of(run_request_token);
+    }
+
+    /// Also for a server without scripts, which shows no holders. There it tries the key. Throws `Error`.
+    /// REQUIRES: this thread holds the job's lock, so that no other try is mistaken for a request.
+    [[nodiscard]] bool find_request(const std::stop_token& stop) try {
+        if (const std::optional<bool> is_requested = read_request(stop)) return *is_requested;
         return !locks_.try_lock(request_, {.ttl = lock_ttl_, .cancel = stop}).was_free();
     } catch (const Error& error) {
         if (error.errc() != Errc::acl_denied) throw;
@@ -128,10 +161,11 @@ class JobRecord {
 
     void request_run(const std::stop_token& stop) {
         std::error_code error;
-        static_cast<void>(locks_.try_acquire(
-            request_,
-            {.ttl = std::min(ttl_, ttl_of_own_request), .cancel = stop, .label = label_of(run_request_token)},
-            error));
+        static_cast<void>(locks_.try_acquire(request_,
+                                             {.ttl = std::min(ttl_, Duration{ttl_of_run_request}),
+                                              .cancel = stop,
+                                              .label = label_of(run_request_token)},
+                                             error));
         may_have_left_orphan_ = error && error != Errc::acl_denied;
     }
 
@@ -147,8 +181,9 @@ class JobRecord {
     const std::string request_;
     const Duration ttl_;
     const TimeSpan lock_ttl_;
-    TimePoint due_at_ = TimePoint::min();  // by the last record that this thread has seen or written
-    LockLabel label_;                      // of that record
+    std::optional<TimePoint>
+        due_at_;       // by the last record seen or written; empty if a run was requested since
+    LockLabel label_;  // of that record
     /// A record without a run is released again. A process that has seen it would restore it, and the run would be
     /// skipped. So a request must follow.
     bool may_have_left_orphan_ = false;

@@ -268,6 +268,23 @@ TEST_F(RunEvery, runs_once_within_a_minute_after_a_break_and_not_again_after_a_l
     EXPECT_EQ(runs(), (Minutes{0, 11, 71}));
 }
 
+TEST_F(RunEvery, removes_the_request_also_if_it_has_started_after_the_break) {
+    static_cast<void>(bench_.stranger.acquire("job@kunci-next-run", {.ttl = 24h}));
+    break_record();
+    start(bench_.locks);
+    bench_.server.command({"DEL", record});
+    pass(5min);
+    EXPECT_EQ(runs(), Minutes{0});
+}
+
+TEST_F(RunEvery, restores_a_record_while_another_instance_is_in_its_run) {
+    start(bench_.stranger, [&](const std::stop_token& stop) { work_for(30min, stop); });
+    start(bench_.locks);
+    bench_.server.command({"DEL", record});
+    pass(1min);
+    EXPECT_GT(bench_.pttl(record), 58 * 60'000);
+}
+
 TEST_F(RunEvery, obeys_a_break_during_a_long_run_when_that_ends) {
     start(bench_.locks, [&](const std::stop_token& stop) {
         if (runs().size() == 1) work_for(20min, stop);

@@ -106,8 +106,7 @@ class Breaker {
         std::vector<Break*> replaced;
         for (std::size_t i = 0; i < some.size(); ++i) {
             std::optional<Replacement> replacement = plan(some[i], locks[i]);
-            if (replacement && locks[i].lock_key.ends_with(next_run_suffix))
-                some[i].errors = request_run(locks[i]);
+            if (requests_run(locks[i], replacement.has_value())) some[i].errors = request_run(locks[i]);
             if (!replacement || !some[i].errors.empty()) continue;
             replacements.push_back(*std::move(replacement));
             replaced.push_back(&some[i]);
@@ -135,14 +134,20 @@ class Breaker {
         return std::nullopt;
     }
 
+    /// Also if the record of `run_every` is missing: Redis may just have lost it, and it would be restored.
+    [[nodiscard]] bool requests_run(const Reading& lock, bool is_replaced) const {
+        return scope_ == Scope::single && lock.lock_key.ends_with(next_run_suffix) &&
+               (is_replaced || lock.status.is_free());
+    }
+
     /// Keeps the processes of `run_every` from restoring `record`, for as long as they may remember it: one of them may
     /// be in a long run. Returns the errors if no quorum has the request.
     [[nodiscard]] std::vector<Error> request_run(const Reading& record) const {
         using std::chrono::milliseconds;
         std::string key = record.lock_key;
         key.replace(key.size() - next_run_suffix.size(), next_run_suffix.size(), run_request_suffix);
-        const milliseconds ttl = std::clamp(record.longest_time_left, milliseconds{1},
-                                            std::chrono::floor<milliseconds>(longest_ttl));
+        const milliseconds ttl = std::clamp<milliseconds>(record.longest_time_left, ttl_of_run_request,
+                                                          std::chrono::floor<milliseconds>(longest_ttl));
         const std::vector<Outcomes> outcomes =
             servers_.ask({Command{"SET"}.add_key(key).add(run_request_token).add("PX").add(ttl.count())},
                          haste_of_break());
