@@ -13,6 +13,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdint>
 #include <optional>
 #include <stop_token>
 #include <string>
@@ -36,8 +37,8 @@ class JobRecord {
     /// What has come of `claim_run`.
     struct Claim {
         bool is_granted = false;
-        std::optional<std::chrono::milliseconds> time_left =
-            std::nullopt;  ///< Of a record that is in the way.
+        /// Of a record that is in the way.
+        std::optional<std::chrono::milliseconds> time_left = std::nullopt;
     };
 
     /// `lock_ttl`: that of the job's lock.
@@ -64,9 +65,10 @@ class JobRecord {
             return record->list.front().time_left;
         }
         if (record->locked || !is_early()) return std::nullopt;
-        const std::optional<bool> is_requested = read_request(stop);
-        if (is_requested == true) due_at_.reset();
-        return is_requested == false ? restore(stop) : std::nullopt;
+        const Request request = read_request(stop);
+        if (request == Request::made)
+            due_at_ = asked_at;  // the request may end before the job's lock is free
+        return request == Request::none ? restore(stop) : std::nullopt;
     } catch (const Error&) {
         return std::nullopt;
     }
@@ -87,13 +89,15 @@ class JobRecord {
             return {.time_left = note_refusal(refusal, asked_at)};
         }
         // Any run serves a request. One that stayed would let a later loss of the record start another run.
-        if (is_requested || (!due_at_ && read_request(stop) == true)) remove_request();
+        if (is_requested || read_request(stop) == Request::made) remove_request();
         due_at_ = saturating_add(asked_at, ttl_);
         label_ = label;
         return {.is_granted = true};
     }
 
   private:
+    enum class Request : std::uint8_t { none, made, unknown };
+
     [[nodiscard]] std::optional<LockHolders> read(const std::string& key, const std::stop_token& stop) const {
         std::error_code error;
         return locks_.engine_->holders(key, stop, &error);
@@ -101,7 +105,7 @@ class JobRecord {
 
     /// It is one period at most. The record may be of a longer one, which may have been a mistake.
     [[nodiscard]] std::chrono::milliseconds time_until_due() const {
-        const Duration left = saturating_until(locks_.now(), due_at_.value_or(TimePoint::min()));
+        const Duration left = saturating_until(locks_.now(), due_at_);
         return std::chrono::ceil<std::chrono::milliseconds>(std::min(left, ttl_));
     }
 
@@ -117,7 +121,7 @@ class JobRecord {
         } catch (const LockAcquisitionFailed& refusal) {
             return note_refusal(refusal, asked_at);
         }
-        due_at_ = std::min(due_at_.value_or(TimePoint::max()), saturating_add(asked_at, left));
+        due_at_ = std::min(due_at_, saturating_add(asked_at, left));
         return left;
     }
 
@@ -142,17 +146,18 @@ class JobRecord {
         throw;
     }
 
-    /// Empty after a failure.
-    [[nodiscard]] std::optional<bool> read_request(const std::stop_token& stop) const {
-        const std::optional<LockHolders> request = read(request_, stop);
-        if (!request) return std::nullopt;
-        return !request->list.empty() && request->list.front().label == label_of(run_request_token);
+    [[nodiscard]] Request read_request(const std::stop_token& stop) const {
+        const std::optional<LockHolders> key = read(request_, stop);
+        if (!key) return Request::unknown;
+        const bool is_made = !key->list.empty() && key->list.front().label == label_of(run_request_token);
+        return is_made ? Request::made : Request::none;
     }
 
     /// Also for a server without scripts, which shows no holders. There it tries the key. Throws `Error`.
     /// REQUIRES: this thread holds the job's lock, so that no other try is mistaken for a request.
     [[nodiscard]] bool find_request(const std::stop_token& stop) try {
-        if (const std::optional<bool> is_requested = read_request(stop)) return *is_requested;
+        if (const Request request = read_request(stop); request != Request::unknown)
+            return request == Request::made;
         return !locks_.try_lock(request_, {.ttl = lock_ttl_, .cancel = stop}).was_free();
     } catch (const Error& error) {
         if (error.errc() != Errc::acl_denied) throw;
@@ -181,9 +186,8 @@ class JobRecord {
     const std::string request_;
     const Duration ttl_;
     const TimeSpan lock_ttl_;
-    std::optional<TimePoint>
-        due_at_;       // by the last record seen or written; empty if a run was requested since
-    LockLabel label_;  // of that record
+    TimePoint due_at_ = TimePoint::min();  // by the last record that this thread has seen or written
+    LockLabel label_;                      // of that record
     /// A record without a run is released again. A process that has seen it would restore it, and the run would be
     /// skipped. So a request must follow.
     bool may_have_left_orphan_ = false;
