@@ -46,7 +46,7 @@ namespace kunci::command {
 /// Only a trial can tell: /etc/shells may be missing, or list nologin. The usual shells are spared it.
 [[nodiscard]] inline bool ignores_lines(const std::string& program) {
     constexpr std::array<std::string_view, 6> usual{"sh", "ash", "bash", "dash", "ksh", "zsh"};
-    if (std::ranges::contains(usual, program.substr(program.rfind('/') + 1))) return false;
+    if (std::ranges::count(usual, program.substr(program.rfind('/') + 1)) > 0) return false;
     constexpr int asked_for = 42;
     return exit_code_of({program, "-c", "exit " + std::to_string(asked_for)}).value_or(asked_for) !=
            asked_for;
