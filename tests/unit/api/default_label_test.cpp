@@ -36,6 +36,7 @@ TEST(DefaultLabel, is_on_each_kind_of_mutex) {
         EXPECT_EQ(holder_of(locks, key), detail::label_of_this_process()) << key;
 }
 
+#if KUNCI_TEST_CHILDREN_CAN_HAVE_THREADS()
 TEST(DefaultLabel, of_a_forked_child_has_its_own_process) {
     const testing::InMemoryServer server;
     DistributedLock locks{server.connect()};
@@ -44,6 +45,7 @@ TEST(DefaultLabel, of_a_forked_child_has_its_own_process) {
         return holder_of(locks, "k").ends_with(':' + std::to_string(::getpid()));
     }));
 }
+#endif
 
 TEST(DefaultLabel, is_left_out_with_a_manual_clock) {
     ModelBench bench;
