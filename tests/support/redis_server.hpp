@@ -123,8 +123,12 @@ class RedisServer {
     }
 
     /// How often it has executed a command so far, by its own statistics. `command`: in lower case.
+    /// It has written their replies, too, so a `pause` or a `kill` that follows does not take those from the client.
     [[nodiscard]] std::size_t executed(const std::string& command) const {
-        const std::string statistics = cli({"INFO", "commandstats"});
+        RawClient client = control();
+        const std::string statistics = to_text(client.command({"INFO", "commandstats"}));
+        // Redis executes what all its clients have sent, and then writes the replies, perhaps ours first.
+        static_cast<void>(client.command({"ECHO", "the earlier replies are written"}));
         const std::string label = "cmdstat_" + command + ":calls=";
         const auto at = statistics.find(label);
         return at == std::string::npos ? 0 : std::stoul(statistics.substr(at + label.size()));
