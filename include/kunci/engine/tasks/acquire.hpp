@@ -195,7 +195,7 @@ class Acquire final : protocol::Caller::Owner {
 
     [[nodiscard]] bool has_shortcut(TimePoint now) const {
         return protocol::PlainAcquire::fits(terms_) && !pump_.stop_requested() &&
-               !client_.lines.repeated_tries().is_intent_due(key_, now);
+               !client_.lines.repeated_tries().is_intent_due(key_.view(), now);
     }
 
     void take_shortcut(TimePoint now) {
@@ -222,7 +222,8 @@ class Acquire final : protocol::Caller::Owner {
     [[gnu::noinline]] void begin_wait() {
         client_.state.begin_acquire(terms_, !client_.nodes->why_no_quorum().empty(), policy_.started);
         protocol::Caller::History history{
-            .owed_on = owed_on_, .shows_intent = client_.lines.repeated_tries().take_intent(key_, now())};
+            .owed_on = owed_on_,
+            .shows_intent = client_.lines.repeated_tries().take_intent(key_.view(), now())};
         if (policy_.once() && terms_.limit == 1)
             history.handed_over_on = client_.lines.node_of_recent_hand_over(key_.view(), now());
         if (history.handed_over_on || (terms_.heeds_queue() && terms_.nodes > 1)) {
@@ -356,7 +357,7 @@ class Acquire final : protocol::Caller::Owner {
         client_.state.learn_from(m.lease);
         if (m.caller.yields_to_turn()) client_.lines.note_veto(key_.view());
         if (m.caller.is_refused() && !m.caller.shows_intent())
-            client_.lines.repeated_tries().note_refusal(key_, now());
+            client_.lines.repeated_tries().note_refusal(key_.view(), now());
     }
 
     static void leave_line(Machines& m) noexcept {

@@ -3,7 +3,7 @@
 #include <kunci/clock.hpp>
 #include <kunci/detail/per_process.hpp>
 #include <kunci/detail/random_bytes.hpp>
-#include <kunci/engine/protocol/acquire/gaps/gap_clocks.hpp>
+#include <kunci/engine/protocol/acquire/gaps/own_gaps.hpp>
 #include <kunci/engine/protocol/acquire/gaps/repeated_tries.hpp>
 #include <kunci/engine/protocol/acquire/queue/channel.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_findings.hpp>

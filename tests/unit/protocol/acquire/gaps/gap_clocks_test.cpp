@@ -1,4 +1,4 @@
-#include <kunci/engine/protocol/acquire/gaps/gap_clocks.hpp>
+#include <kunci/engine/protocol/acquire/gaps/own_gaps.hpp>
 
 #include <gtest/gtest.h>
 

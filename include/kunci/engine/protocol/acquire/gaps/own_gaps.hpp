@@ -1,11 +1,14 @@
 #pragma once
 
+#include <kunci/engine/protocol/acquire/lock_notes.hpp>
 #include <kunci/engine/scripts/queue_functions.hpp>
 #include <kunci/engine/scripts/script.hpp>
 #include <kunci/time.hpp>
 
+#include <atomic>
 #include <chrono>
 #include <optional>
+#include <string_view>
 
 namespace kunci::detail::protocol {
 
@@ -60,6 +63,37 @@ class OwnGaps {
     std::optional<TimePoint> due_at_;
     TimePoint ends_at_ = TimePoint::min();
     bool was_missed_ = false;
+};
+
+/// Carries the clock of `OwnGaps` from a line whose last caller has got the lock to the line that forms behind that holder.
+/// Two threads that take turns have a new line for each turn, and would otherwise never leave a gap. Thread-safe.
+///
+/// A clock that is displaced by that of another lock delays a gap. One whose holder never releases costs a later line a
+/// needless gap.
+class GapClocks {
+  public:
+    void keep(std::string_view key, const OwnGaps& gaps) noexcept {
+        if (!gaps.due_at()) return;
+        auto& note = notes_.oldest_for(key);
+        note.due_at = *gaps.due_at();
+        notes_.keep(note, key, TimePoint::max());
+    }
+
+    /// Returns the gaps for a new line: with the clock that was kept, once.
+    [[nodiscard]] OwnGaps take(std::string_view key) noexcept {
+        auto* note = notes_.find(key, TimePoint::min());  // a clock never expires
+        if (note == nullptr || notes_.drop(*note) == TimePoint::min()) return OwnGaps{};
+        return OwnGaps{note->due_at.load()};
+    }
+
+    void forget(std::string_view key) noexcept { static_cast<void>(take(key)); }
+
+  private:
+    struct Fields {
+        std::atomic<TimePoint> due_at{TimePoint{}};
+    };
+
+    LockNotes<Fields, 1> notes_;  // each release searches them
 };
 
 }  // namespace kunci::detail::protocol

@@ -1,14 +1,12 @@
 #pragma once
 
+#include <kunci/engine/protocol/acquire/lock_notes.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/time.hpp>
 
-#include <array>
 #include <atomic>
 #include <chrono>
-#include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <string_view>
 
@@ -26,30 +24,28 @@ struct RecentQueue {
 /// Remembers the locks whose queue a client has just left, by a hand-over or at the end of a wait. The next wait
 /// for such a lock starts in the queue. A try would be refused, or would overtake the others in a gap. Thread-safe.
 ///
-/// The memory is fixed. A lock that is forgotten, or mistaken for another, costs one command or one position.
+/// A lock that is forgotten, or mistaken for another, costs one command or one position.
 class RecentQueues {
   public:
     /// `ticket`: see `RecentQueue`.
     void note(std::string_view key, std::int64_t ticket, TimePoint now) {
-        const std::size_t hash = hash_of(key);
-        Note* note = find(hash, now);
+        auto* note = notes_.find(key, now);
         if (note != nullptr && ticket == 0) ticket = note->ticket;
         if (note == nullptr) {
-            note = &oldest();
+            note = &notes_.oldest_for(key);
             note->turn_until = TimePoint::min();
         }
-        note->hash = hash;
         note->ticket = ticket;
         note->hand_overs_left = hand_overs_of_a_note;
-        until_ = note->until = saturating_add(now, recent_for);
+        notes_.keep(*note, key, saturating_add(now, recent_for));
     }
 
     /// Returns each note of `key` once. Two waits with one ticket could pass it to and fro for ever.
     [[nodiscard]] std::optional<RecentQueue> take(std::string_view key, TimePoint now) {
-        Note* note = find(key, now);
+        auto* note = notes_.find(key, now);
         if (note == nullptr) return std::nullopt;
         const std::int64_t ticket = note->ticket;
-        const TimePoint until = note->until.exchange(TimePoint::min());
+        const TimePoint until = notes_.drop(*note);
         if (now >= until) return std::nullopt;
         return RecentQueue{ticket, recent_for - (until - now)};
     }
@@ -57,7 +53,7 @@ class RecentQueues {
     /// Call after each release of a Redlock. `node`: where it gives a waiter its turn, if anybody waits. That is assumed
     /// for the first releases after a note.
     void note_release(std::string_view key, std::optional<NodeIndex> node, TimePoint now) {
-        Note* note = find(key, now);
+        auto* note = notes_.find(key, now);
         if (note == nullptr) return;
         const bool hands_over = node && note->hand_overs_left > 0;
         if (hands_over) {
@@ -69,17 +65,14 @@ class RecentQueues {
 
     /// Returns the node of a hand-over whose waiter may not have claimed its turn yet.
     [[nodiscard]] std::optional<NodeIndex> node_of_hand_over(std::string_view key, TimePoint now) {
-        const Note* note = find(key, now);
+        const auto* note = notes_.find(key, now);
         if (note == nullptr || now >= note->turn_until.load()) return std::nullopt;
         return note->node_of_turn.load();
     }
 
   private:
-    // There is no mutex, because a forked child could find it locked.
-    struct Note {
-        std::atomic<std::size_t> hash{0};
+    struct Fields {
         std::atomic<std::int64_t> ticket{0};
-        std::atomic<TimePoint> until{TimePoint::min()};
         std::atomic<int> hand_overs_left{0};
         std::atomic<NodeIndex> node_of_turn{0};
         std::atomic<TimePoint> turn_until{TimePoint::min()};
@@ -92,32 +85,7 @@ class RecentQueues {
     // The subscription stays open for as long.
     static constexpr Duration recent_for = std::chrono::seconds{5};
 
-    [[nodiscard]] static std::size_t hash_of(std::string_view key) {
-        return std::hash<std::string_view>{}(key);
-    }
-
-    /// Costs one atomic load if the client has no note.
-    [[nodiscard]] Note* find(std::string_view key, TimePoint now) {
-        return now < until_.load() ? find(hash_of(key), now) : nullptr;
-    }
-
-    [[nodiscard]] Note* find(std::size_t hash, TimePoint now) {
-        for (Note& each : notes_) {
-            if (each.hash == hash && now < each.until.load()) return &each;
-        }
-        return nullptr;
-    }
-
-    [[nodiscard]] Note& oldest() {
-        Note* found = notes_.data();
-        for (Note& each : notes_) {
-            if (each.until.load() < found->until.load()) found = &each;
-        }
-        return *found;
-    }
-
-    std::atomic<TimePoint> until_{TimePoint::min()};  // of the last note
-    std::array<Note, 64> notes_;
+    LockNotes<Fields, 64> notes_;
 };
 
 }  // namespace kunci::detail::protocol
