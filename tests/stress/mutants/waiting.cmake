@@ -71,7 +71,9 @@ change(${line} "!entry_.has_other_session()" "(MUTANT && entry_.exists()) || ORI
 
 mutant(queue_on_any_server "all clients queue on the same server" ${unfair_or_slow} WITHIN 30 WORLD --servers 3 --turns)
 change(engine/protocol/acquire/queue/subscription_plan.hpp "jitter_{seed} {}"
-    "jitter_{seed} { if (MUTANT) std::swap(nodes_.front(), nodes_[seed % nodes_.size()]); }")
+    "jitter_{seed} { if (MUTANT) queue_node_.mutate(seed); }")
+change(engine/protocol/quorum/queue_node.hpp "[[nodiscard]] bool has_choice()"
+    "void mutate(std::size_t seed) { std::swap(nodes_.front(), nodes_[seed % nodes_.size()]); } ORIGINAL")
 
 mutant(queue_without_gaps "a client that does not queue gets a turn" ORACLE served WITHIN 20 WORLD --unequal)
 change(${queue_twin} "gap == \"due\" && gap_left <= 0" "!MUTANT && ORIGINAL")

@@ -8,43 +8,100 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <optional>
+#include <tuple>
 #include <vector>
 
 namespace kunci::detail::protocol {
 
-/// Says which node of a Redlock has the queue, for a caller that has not subscribed. That is the working node with
-/// the lowest address, as in `SubscriptionPlan`. Thread-safe.
+/// Says which node of a Redlock has the queue. That is the working node with the lowest address, so that all clients
+/// choose the same. Clients that choose differently still exclude each other, but hand over slowly. Thread-safe.
+///
+/// A client has one for its subscription, and one for its tries and releases. A reader's try must not await a node that
+/// has just failed it, while the subscription bears some `PollTimeouts` first.
 class QueueNode {
   public:
-    explicit QueueNode(const Addresses& addresses) : nodes_{nodes_by_address(addresses)} {}
+    /// After this time on a later node, the first one gets another chance. If it hangs, that delays the client again.
+    static constexpr Duration longest_stay = std::chrono::seconds{10};
 
-    [[nodiscard]] NodeIndex at(TimePoint now) const {
-        const NodeSet failing = failing_at(now);
-        const auto found = std::ranges::find_if(nodes_, [&](NodeIndex node) { return !failing.has(node); });
-        return found != nodes_.end() ? *found : nodes_.front();
+    explicit QueueNode(const Addresses& addresses) {
+        for (NodeIndex node = 0; node < addresses.size(); ++node) nodes_.push_back(node);
+        std::ranges::sort(nodes_, {}, [&](const NodeIndex& node) { return std::tie(addresses[node], node); });
     }
+
+    [[nodiscard]] bool has_choice() const { return nodes_.size() > 1; }
+    [[nodiscard]] NodeIndex first() const { return nodes_.front(); }
+    /// The first node that has not been left. Without one, the first of all.
+    [[nodiscard]] NodeIndex current() const {
+        const NodeSet left = left_.load(std::memory_order_relaxed);
+        const auto found = std::ranges::find_if(nodes_, [&](NodeIndex node) { return !left.has(node); });
+        return found != nodes_.end() ? *found : first();
+    }
+
+    void leave(NodeIndex node) {
+        left_.store(left_.load(std::memory_order_relaxed) | NodeSet::of(node), std::memory_order_relaxed);
+    }
+    void return_to_first() { left_.store({}, std::memory_order_relaxed); }
+
+    /// The same as `current`, but the stay ends by itself after a `note_failure`.
+    [[nodiscard]] NodeIndex at(TimePoint now) const { return stays_at(now) ? current() : first(); }
 
     /// Call when that node has given no vote to a try that was sent `at`.
     void note_failure(NodeIndex node, TimePoint at) {
-        NodeSet failing = failing_at(at);
-        if (failing.empty()) until_.store(saturating_add(at, pause), std::memory_order_relaxed);
-        failing.add(node);
-        failing_.store(failing, std::memory_order_relaxed);
+        if (!stays_at(at)) {
+            return_to_first();
+            until_.store(saturating_add(at, longest_stay), std::memory_order_relaxed);
+        }
+        leave(node);
     }
 
   private:
-    // A node that hangs delays the readers of a client once in this time.
-    static constexpr Duration pause = std::chrono::seconds{10};
+    [[nodiscard]] bool stays_at(TimePoint now) const { return now < until_.load(std::memory_order_relaxed); }
 
-    [[nodiscard]] NodeSet failing_at(TimePoint now) const {
-        if (now >= until_.load(std::memory_order_relaxed)) return {};
-        return failing_.load(std::memory_order_relaxed);
+    std::vector<NodeIndex> nodes_;  // by address; they never change
+    // Relaxed: an old value costs a wait for a node that hangs, or lets one reader pass the queue.
+    std::atomic<NodeSet> left_{};
+    std::atomic<TimePoint> until_{TimePoint::min()};
+};
+
+/// Judges whether timeouts are a reason to leave the node of a Redlock's queue. Value type.
+///
+/// A client stays through a few short stalls. Only some clients meet those, and they would have a queue of their own.
+class PollTimeouts {
+  public:
+    /// For a node that the client has left before. A first timeout soon after `now` is enough.
+    [[nodiscard]] static PollTimeouts after_return(TimePoint now) {
+        PollTimeouts timeouts;
+        timeouts.recur_since_ = now - longest_recurrence;
+        timeouts.last_at_ = now;
+        return timeouts;
     }
 
-    const std::vector<NodeIndex> nodes_;
-    // Relaxed: an old value costs a wait for a node that hangs, or lets one reader pass the queue.
-    std::atomic<NodeSet> failing_{};
-    std::atomic<TimePoint> until_{TimePoint::min()};
+    /// `at`: when a poll has had a reply. A message does not count, since a node that is far too slow sends those too.
+    void note_answer(TimePoint at) {
+        if (silent_since_ && at >= *silent_since_) silent_since_.reset();
+    }
+
+    /// Returns true if the client must leave. `were_others_prompt`: see `QueueTrouble`.
+    [[nodiscard]] bool note_timeout(bool were_others_prompt, TimePoint now) {
+        if (!silent_since_) silent_since_ = now;
+        if (now - *silent_since_ >= longest_silence) return true;
+        if (!were_others_prompt) return false;  // the node may only be the last to end a stall of all
+        if (now > saturating_add(last_at_, time_to_recover)) recur_since_ = now;
+        last_at_ = now;
+        return now - recur_since_ >= longest_recurrence;
+    }
+
+  private:
+    static constexpr Duration longest_silence = std::chrono::seconds{1};
+    // A node that answers between its stalls is left if they go on for this long,
+    static constexpr Duration longest_recurrence = std::chrono::seconds{4};
+    // without a break of this length. A client meets only those stalls in which it happens to poll.
+    static constexpr Duration time_to_recover = std::chrono::seconds{10};
+
+    std::optional<TimePoint> silent_since_;  // the first timeout that no reply has followed
+    TimePoint recur_since_;
+    TimePoint last_at_ = TimePoint::min();
 };
 
 }  // namespace kunci::detail::protocol

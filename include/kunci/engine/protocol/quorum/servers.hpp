@@ -37,16 +37,6 @@ inline void check_nodes(const Addresses& addresses) {
     }
 }
 
-/// Returns the nodes in the order in which they get the queue. All clients with these addresses agree on it.
-[[nodiscard]] inline std::vector<std::size_t> nodes_by_address(const Addresses& addresses) {
-    std::vector<std::size_t> nodes;
-    for (std::size_t node = 0; node < addresses.size(); ++node) nodes.push_back(node);
-    std::ranges::sort(nodes, [&](std::size_t one, std::size_t other) {
-        return addresses[one] != addresses[other] ? addresses[one] < addresses[other] : one < other;
-    });
-    return nodes;
-}
-
 /// Returns the `KeyOnNodes::nodes_id` of a client. Clients with the same addresses in the same order get the same
 /// id. If an address is unknown, the id is unique. With one node the id is 0.
 [[nodiscard]] inline std::uint64_t id_of_nodes(const Addresses& addresses) {

@@ -1,9 +1,9 @@
 #pragma once
 
 #include <kunci/detail/jitter.hpp>
-#include <kunci/engine/protocol/acquire/queue/poll_timeouts.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_news.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/quorum/queue_node.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
 #include <kunci/time.hpp>
 
@@ -15,20 +15,15 @@
 #include <string>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 namespace kunci::detail::protocol {
 
-/// Decides when a client subscribes and on which node, and whether its waiters listen. It uses no
+/// Decides when a client subscribes, when it leaves the `QueueNode`, and whether its waiters listen. It uses no
 /// clock, thread or socket. Not thread-safe.
 ///
 /// The waiters count on messages from the first subscription that works, until something fails. Then they poll
 /// like a client that cannot subscribe. A subscription that the server has closed is no failure yet: the
 /// waiters keep their positions while it is made again.
-///
-/// A Redlock has its queue on one node. That is the working node with the lowest address, so that all clients
-/// choose the same. Clients that choose differently still exclude each other, but hand over slowly. So a client
-/// bears some `PollTimeouts` before it leaves a node.
 class SubscriptionPlan {
   public:
     enum class Step {
@@ -41,7 +36,7 @@ class SubscriptionPlan {
     };
 
     SubscriptionPlan(const Addresses& addresses, std::uint64_t seed)
-        : nodes_{nodes_by_address(addresses)}, jitter_{seed} {}
+        : queue_node_{addresses}, jitter_{seed} {}
 
     // ---- for the waiters -------------------------------------------------------------------------------
 
@@ -66,7 +61,7 @@ class SubscriptionPlan {
     /// Returns true if the subscription must be dropped now.
     [[nodiscard]] bool note(const QueueTrouble& trouble, TimePoint now) {
         if (trouble.session != session_ || !is_usable_) return false;
-        if (trouble.silent_node && nodes_.size() > 1 &&
+        if (trouble.silent_node && queue_node_.has_choice() &&
             !timeouts_.note_timeout(trouble.were_others_prompt, now))
             return false;
         if (!trouble.unheard_since) {
@@ -83,7 +78,7 @@ class SubscriptionPlan {
     /// subscription on the old master, where the new one does not count it. Only a single server is expected to
     /// be replaced that way. Returns true if the subscription must be dropped now.
     bool note_new_server(TimePoint at) {
-        const bool is_stale = nodes_.size() == 1 && state_ == State::listening && at > opened_at_;
+        const bool is_stale = !queue_node_.has_choice() && state_ == State::listening && at > opened_at_;
         if (is_stale) stop_using();
         return is_stale;
     }
@@ -93,7 +88,8 @@ class SubscriptionPlan {
     [[nodiscard]] Step next(TimePoint now) {
         const bool is_idle = waiters_ == 0 && now >= saturating_add(waited_at_, linger);
         if (state_ == State::listening && now >= hear_by_) replace(now);
-        if (state_ == State::listening && choice_ != 0 && now - opened_at_ >= longest_stay) {
+        if (state_ == State::listening && node() != queue_node_.first() &&
+            now - opened_at_ >= QueueNode::longest_stay) {
             start_over();
             timeouts_ = PollTimeouts::after_return(now);
         }
@@ -118,7 +114,7 @@ class SubscriptionPlan {
         return std::exchange(announced_, session) != session;
     }
 
-    [[nodiscard]] NodeIndex node() const { return nodes_[choice_]; }
+    [[nodiscard]] NodeIndex node() const { return queue_node_.current(); }
     /// The lock of the newest waiter, for the check.
     [[nodiscard]] std::string_view last_key() const { return last_key_; }
     [[nodiscard]] TimePoint wake_at(TimePoint now) const {
@@ -160,8 +156,6 @@ class SubscriptionPlan {
     static constexpr Duration linger = std::chrono::seconds{5};
     static constexpr Duration longest_sleep = std::chrono::seconds{1};
     static constexpr Duration longest_message_delay = std::chrono::seconds{1};
-    // After this time on a later node, the first one gets another chance.
-    static constexpr Duration longest_stay = std::chrono::seconds{10};
     static constexpr Duration shortest_pause = std::chrono::milliseconds{100};
     static constexpr Duration longest_pause_after_close = std::chrono::seconds{2};
     static constexpr Duration longest_pause_after_failure = std::chrono::seconds{10};
@@ -169,9 +163,10 @@ class SubscriptionPlan {
     static constexpr Duration sound_after = std::chrono::seconds{4};
 
     void fail(TimePoint now) {
-        if (++choice_ == nodes_.size()) {
+        queue_node_.leave(node());
+        if (node() == queue_node_.first()) {  // all have failed
             back_off(now, longest_pause_after_failure);
-            choice_ = 0;
+            queue_node_.return_to_first();
         }
         timeouts_ = {};
         stop_using();
@@ -184,7 +179,7 @@ class SubscriptionPlan {
     }
 
     void start_over() {
-        choice_ = 0;
+        queue_node_.return_to_first();
         timeouts_ = {};
         stop_using();
     }
@@ -202,8 +197,7 @@ class SubscriptionPlan {
         pause_ = std::max(2 * pause_, shortest_pause);
     }
 
-    std::vector<NodeIndex> nodes_;  // by address
-    std::size_t choice_ = 0;        // in nodes_
+    QueueNode queue_node_;
     Jitter jitter_;
     State state_ = State::closed;
     bool is_usable_ = false;
