@@ -35,7 +35,7 @@ change(engine/protocol/shortcuts.hpp "granted_at_ = now;"
     "ORIGINAL if (MUTANT) valid_until_ = now + terms_.validity();")
 
 mutant(no_drift "validity allows for drift" ORACLE containment WITHIN 10 WORLD --servers 3)
-change(${node}/lease_terms.hpp "return ttl - Duration{drift} - granularity;" "if (MUTANT) drift = 0; ORIGINAL")
+change(${node}/lease_terms.hpp "return ttl - Duration{drift} - times::granularity;" "if (MUTANT) drift = 0; ORIGINAL")
 
 mutant(grant_that_has_run_out "a grant that comes too late is refused" ORACLE fresh_grant WITHIN 300
     WORLD --lone-caller)

@@ -33,7 +33,7 @@ change(engine/protocol/refresh/refresh_plan.hpp "return longest_extra_pause(term
 
 mutant(turn_kept_from_the_holder "a waiter soon frees the server of the queue" ORACLE wipe_survival WITHIN 100
     WORLD --survival --servers 3)
-change(engine/protocol/quorum/quorum_wait.hpp "now + RefreshPlan::first_claim_pause"
+change(engine/protocol/quorum/quorum_wait.hpp "now + times::first_claim_pause"
     "ORIGINAL * (MUTANT ? 10 : 1)")
 
 mutant(late_restore "a missing key is restored at once" ${lost} WITHIN 300)

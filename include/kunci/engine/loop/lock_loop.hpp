@@ -16,6 +16,7 @@
 #include <kunci/engine/loop/several_operations.hpp>
 #include <kunci/engine/loop/wind_down.hpp>
 #include <kunci/engine/protocol/client/client_state.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
 
@@ -105,7 +106,8 @@ class LockLoop final : public AsyncEngine {
         operations_.run();
         TimePoint next = wind_down_.go_on(now);
         next = std::min(next, client_.run_queue.wake_at(now));
-        if (!has_received_all) next = std::min(next, saturating_add(now, protocol::pause_after_exception));
+        if (!has_received_all)
+            next = std::min(next, saturating_add(now, protocol::times::pause_after_exception));
         client_.due_at = client_.has_holders() ? std::max(next, now) : TimePoint::max();
         return next;
     }

@@ -3,6 +3,7 @@
 #include <kunci/clock.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/engine/protocol/client/timers.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <memory>
@@ -67,7 +68,7 @@ class RunQueue {
         try {
             return runner.step();
         } catch (...) {
-            return saturating_add(clock_.now(), protocol::pause_after_exception);
+            return saturating_add(clock_.now(), protocol::times::pause_after_exception);
         }
     }
 

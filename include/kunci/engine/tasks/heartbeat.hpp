@@ -3,6 +3,7 @@
 #include <kunci/engine/interface/transport.hpp>
 #include <kunci/engine/protocol/client/timers.hpp>
 #include <kunci/engine/protocol/refresh/heartbeat_plan.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/engine/tasks/timer_queue.hpp>
 #include <kunci/engine/tasks/transport/server_numbers.hpp>
 #include <kunci/engine/tasks/watched.hpp>
@@ -30,7 +31,7 @@ class Heartbeat {
 
     /// Call after a guard has been added. It takes no mutex, because each short lock comes here.
     void note_guard(TimePoint acquired_at) noexcept {
-        if (review_by(saturating_add(acquired_at, protocol::heartbeat_interval))) guards_.wake();
+        if (review_by(saturating_add(acquired_at, protocol::times::heartbeat_interval))) guards_.wake();
     }
 
     /// See `protocol::HeartbeatPlan::note_missing`.
@@ -71,7 +72,7 @@ class Heartbeat {
             review_by(plan_.end_review(now, choose, sweep));
         });
     } catch (...) {
-        review_by(saturating_add(now, protocol::pause_after_exception));
+        review_by(saturating_add(now, protocol::times::pause_after_exception));
     }
 
     /// If not, `take_order` has nothing for any guard.

@@ -5,8 +5,8 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
 #include <kunci/engine/interface/transport.hpp>
-#include <kunci/engine/protocol/client/timers.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/engine/threads/execute.hpp>
 #include <kunci/time.hpp>
@@ -72,7 +72,7 @@ class ThreadPump : public tasks::Pump {
 
   protected:
     /// It does not use the clock of the locks, so a test need not advance that.
-    void pause_after_exception() { wakeup_.wait_for(protocol::pause_after_exception); }
+    void pause_after_exception() { wakeup_.wait_for(protocol::times::pause_after_exception); }
 
   private:
     using Calls = Transport::Calls;

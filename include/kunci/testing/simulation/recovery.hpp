@@ -1,8 +1,7 @@
 #pragma once
 
 #include <kunci/engine/protocol/node/lease_terms.hpp>
-#include <kunci/engine/protocol/refresh/heartbeat_plan.hpp>
-#include <kunci/engine/protocol/refresh/refresh_plan.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/testing/simulation/network.hpp>
 #include <kunci/testing/simulation/world.hpp>
 #include <kunci/time.hpp>
@@ -141,7 +140,7 @@ class Recovery {
     bool may_have_orphans = true;
 
   private:
-    static constexpr Duration first_claim_pause = protocol::RefreshPlan::first_claim_pause;
+    static constexpr Duration first_claim_pause = protocol::times::first_claim_pause;
     /// That of the promise, and not taken from the engine, so that a wrong one there breaks a rule.
     static constexpr Duration restart_grace = std::chrono::milliseconds{1500};
 
@@ -167,7 +166,7 @@ class Recovery {
     /// engine, so that a wrong one there breaks a rule.
     [[nodiscard]] Duration longest_silence(const Network::Link& link, Duration ttl) const {
         if (!link.has_heartbeat) return in_true_time(ttl / 3);
-        return in_true_time(std::chrono::seconds{1} + protocol::HeartbeatPlan::shortest_review_pause);
+        return in_true_time(std::chrono::seconds{1} + protocol::times::shortest_review_pause);
     }
 
     [[nodiscard]] const Network::Link& link_of(std::size_t client, std::size_t server) const {

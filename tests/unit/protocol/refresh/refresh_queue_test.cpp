@@ -122,7 +122,7 @@ TEST(RefreshQueueTest, pauses_only_the_lease_that_has_thrown) {
     rig.leases[0]->throws = true;
     EXPECT_THROW(rig.requests(), std::bad_alloc);
     EXPECT_EQ(rig.requests().size(), 1U);
-    rig.now += pause_after_exception;
+    rig.now += times::pause_after_exception;
     EXPECT_EQ(rig.queue.wake_at(rig.now), rig.now);
     EXPECT_EQ(rig.requests().size(), 1U);
 }

@@ -9,6 +9,7 @@
 #include <kunci/engine/protocol/quorum/queue_node.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/engine/token_state/known_token.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
@@ -32,7 +33,7 @@ namespace kunci::detail::protocol {
 /// leaves some.
 [[noreturn]] inline void refuse_short_ttl(Duration ttl, double drift_factor) {
     constexpr Duration step = std::chrono::milliseconds{1};
-    const double estimate = static_cast<double>(granularity / step) / (1 - drift_factor);
+    const double estimate = static_cast<double>(times::granularity / step) / (1 - drift_factor);
     auto least = static_cast<Duration::rep>(std::min(estimate, static_cast<double>(longest_ttl / step)));
     if (validity(least * step, drift_factor) <= Duration::zero()) ++least;
     const bool is_whole = ttl % step == Duration::zero();
@@ -208,7 +209,7 @@ class ClientState {
     [[nodiscard]] Lease start_release(const LockToken& token, TimePoint now) const {
         const KnownToken known = for_these_nodes(token);
         const bool knows_ttl = known.key_on_nodes.ttl > Duration::zero();
-        LeaseTerms terms = terms_for(knows_ttl ? known.key_on_nodes.ttl : most_of_unknown_ttl);
+        LeaseTerms terms = terms_for(knows_ttl ? known.key_on_nodes.ttl : times::most_of_unknown_ttl);
         terms.hand_off = hand_off(token.token());
         terms.was_queued = known.was_queued;
         terms.queue_node = static_cast<std::uint8_t>(queue_node_.at(now));
@@ -223,7 +224,7 @@ class ClientState {
     /// release with the waiter's name for a token.
     [[nodiscard]] Lease start_leaving(std::string_view key, std::string_view name, NodeIndex node,
                                       TimePoint now) const {
-        LeaseTerms terms = terms_for(longest_leaving);
+        LeaseTerms terms = terms_for(times::longest_leaving);
         terms.hand_off = terms.was_queued = true;
         Lease lease{LockKey::from_complete(key), name, terms, 0};
         KnownToken known{.key_on_nodes = {.absent = NodeSet::all()}};
@@ -245,12 +246,6 @@ class ClientState {
     }
 
   private:
-    /// How long a release is retried if the TTL is unknown. A token rebuilt from its strings does not say how
-    /// long its key may live on an unreachable server.
-    static constexpr Duration most_of_unknown_ttl = std::chrono::hours{24};
-    /// How long a waiter tries to leave the queue. The server drops most waiters by then.
-    static constexpr Duration longest_leaving = std::chrono::seconds{3};
-
     /// Only connections with an address must show that they run scripts. Others may lead to a test's model
     /// server, which counts commands.
     [[nodiscard]] static NodeSet nodes_to_probe(const Addresses& addresses) {

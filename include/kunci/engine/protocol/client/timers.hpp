@@ -14,9 +14,6 @@
 
 namespace kunci::detail::protocol {
 
-/// The pause of a background job after an exception. Memory has run out then, perhaps only briefly.
-inline constexpr Duration pause_after_exception = std::chrono::milliseconds{10};
-
 /// How many items a search may look at if each wait makes one. More would tax a client that holds many locks.
 inline constexpr std::size_t items_of_quick_search = 256;
 

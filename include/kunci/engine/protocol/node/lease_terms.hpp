@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/detail/node_set.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -13,10 +14,6 @@
 
 namespace kunci::detail::protocol {
 
-/// What is subtracted from the TTL besides drift. 1 ms is for the server's clock, which counts whole
-/// milliseconds. 1 ms is for servers that expire a key at its last millisecond instead of after it.
-inline constexpr Duration granularity = std::chrono::milliseconds{2};
-
 /// How long the client may rely on a lock with this `ttl`: `ttl - ceil(drift_factor * ttl) - 2 ms`. The time
 /// counts from before the request was sent. It ends before the key expires, provided that the rates of the
 /// client's and the server's clock differ by at most `drift_factor`. Zero or less means that the TTL is too
@@ -25,7 +22,7 @@ inline constexpr Duration granularity = std::chrono::milliseconds{2};
     const double exact = static_cast<double>(ttl.count()) * drift_factor;
     auto drift = static_cast<Duration::rep>(exact);
     if (static_cast<double>(drift) < exact) ++drift;
-    return ttl - Duration{drift} - granularity;
+    return ttl - Duration{drift} - times::granularity;
 }
 
 /// How many nodes must agree. Any two quorums share a node. `nodes` is the number of configured nodes,
@@ -34,14 +31,10 @@ inline constexpr Duration granularity = std::chrono::milliseconds{2};
     return nodes / 2 + 1;
 }
 
-/// The timeout for a reply that the user has not asked for: in the background and in destructors. It is
-/// capped because `operation_timeout` may be long or unlimited.
+/// The timeout for a reply that the user has not asked for: in the background and in destructors.
 [[nodiscard]] constexpr Duration background_timeout(Duration operation_timeout) {
-    return std::min<Duration>(operation_timeout, std::chrono::seconds{5});
+    return std::min(operation_timeout, times::longest_background_timeout);
 }
-
-/// See `ClientOptions::fencing_retention`.
-inline constexpr Duration default_fencing_retention = std::chrono::hours{24};
 
 /// The parameters of a lease. The code that creates them must validate them.
 struct LeaseTerms {
@@ -85,7 +78,7 @@ struct LeaseTerms {
     /// How much longer than `ttl` the key lives. Whole milliseconds.
     Duration lock_delay{0};
     /// How much longer than the key its fencing counter lives. Whole milliseconds.
-    Duration fencing_retention = default_fencing_retention;
+    Duration fencing_retention = times::default_fencing_retention;
 
     /// Whether this is a shared acquire that lets those in the queue go first.
     [[nodiscard]] bool heeds_queue() const { return limit > 1 && hand_off; }
@@ -96,7 +89,7 @@ struct LeaseTerms {
     /// come must not use up much of the lease.
     [[nodiscard]] Duration try_timeout() const {
         if (nodes == 1) return operation_timeout;
-        return std::min(operation_timeout, std::max<Duration>(ttl / 4, std::chrono::milliseconds{50}));
+        return std::min(operation_timeout, std::max(ttl / 4, times::shortest_quorum_try));
     }
     [[nodiscard]] std::size_t quorum() const { return quorum_of(nodes); }
     [[nodiscard]] Duration validity() const { return protocol::validity(ttl, drift_factor); }
@@ -115,10 +108,10 @@ struct LeaseTerms {
     /// background.
     [[nodiscard]] Duration destructor_timeout() const {
         return std::min(background_timeout(operation_timeout),
-                        std::max<Duration>(ttl / 6, std::chrono::seconds{1}));
+                        std::max(ttl / 6, times::shortest_destructor_timeout));
     }
     [[nodiscard]] Duration refresh_retry_interval() const {
-        return std::max<Duration>(ttl / 20, std::chrono::milliseconds{1});
+        return std::max(ttl / 20, times::shortest_refresh_retry);
     }
 };
 
@@ -131,9 +124,6 @@ struct TryLimit {
 
 /// How long and how often to try to acquire a lock.
 struct RetryPolicy {
-    /// The first try gets at least this long. Otherwise a wait shorter than a round trip would learn nothing.
-    static constexpr Duration shortest_first_try = std::chrono::milliseconds{100};
-
     TimePoint started;
     /// 0: try once.
     Duration wait_timeout{0};
@@ -153,7 +143,7 @@ struct RetryPolicy {
 
     /// When the wait ends for a first try that has `begun` then.
     [[nodiscard]] TimePoint end_of_first_try(TimePoint begun) const {
-        return std::max(ends_at(), saturating_add(begun, shortest_first_try));
+        return std::max(ends_at(), saturating_add(begun, times::shortest_first_try));
     }
 
     /// The limit of a try that starts `now`. `timeout`: see `LeaseTerms::try_timeout`. `by_wait`: when the wait

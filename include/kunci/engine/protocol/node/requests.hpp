@@ -6,6 +6,7 @@
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/engine/scripts/fencing_scripts.hpp>
 #include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/engine/scripts/queue_scripts.hpp>
@@ -68,7 +69,7 @@ struct SharedTerms {
     bool is_fenced;
     bool has_queued;
     bool tests_server;
-    Duration fencing_retention = default_fencing_retention;
+    Duration fencing_retention = times::default_fencing_retention;
 };
 
 /// Builds the commands that acquire, refresh and release a lock. The token says whether the lock is shared.
@@ -104,13 +105,13 @@ class LockCommands {
     /// server first clamps `least` to within `most_off` of its own time since 1970. `retention`: of the counter.
     [[nodiscard]] Command fenced_claim(scripts::Form form, Duration ttl, std::integral auto least,
                                        std::optional<Duration> most_off,
-                                       Duration retention = default_fencing_retention) const {
+                                       Duration retention = times::default_fencing_retention) const {
         KUNCI_ASSERT(is_whole_ms(ttl));
         Command command = scripts::call(scripts::fenced_claim, form);
         command.add_key(key_).add_key(fencing_counter(key_).view());
         command.set_grant_test(&grants_claim).add(token_).add(in_ms(ttl)).add(least);
         if (most_off) command.add(*most_off / std::chrono::microseconds{1});
-        if (!most_off && retention != default_fencing_retention) command.add("");
+        if (!most_off && retention != times::default_fencing_retention) command.add("");
         add_retention(command, retention);
         return command;
     }
@@ -213,9 +214,7 @@ class LockCommands {
 
     /// The scripts know the default, so it costs no bytes.
     static void add_retention(Command& command, Duration retention) {
-        static_assert(default_fencing_retention == std::chrono::milliseconds{scripts::constant(
-                                                       scripts::counter_functions, "RETENTION_MS")});
-        if (retention != default_fencing_retention) command.add(in_ms(retention));
+        if (retention != times::default_fencing_retention) command.add(in_ms(retention));
     }
 
     [[nodiscard]] bool is_shared() const { return detail::is_shared(token_); }

@@ -9,6 +9,7 @@
 #include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/node/script_errors.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/engine/scripts/fencing_scripts.hpp>
 #include <kunci/engine/scripts/script.hpp>
 #include <kunci/error.hpp>
@@ -16,7 +17,6 @@
 #include <kunci/time.hpp>
 
 #include <charconv>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -40,7 +40,7 @@ class FencedCall {
     /// REQUIRES: the strings behind `key` and `value` outlive this.
     FencedCall(std::string_view key, std::optional<std::string_view> value, FencingToken token,
                Duration idle_for)
-        : key_{key}, value_{value}, token_{token}, pings_{value && idle_for > longest_idle_time} {
+        : key_{key}, value_{value}, token_{token}, pings_{value && idle_for > times::idle_before_ping} {
         if (!token)
             refuse("an empty token", "the lock was taken without LockOptions::fencing", FencingToken{});
         // Lua's numbers could not distinguish larger tokens.
@@ -104,8 +104,6 @@ class FencedCall {
     }
 
   private:
-    static constexpr Duration longest_idle_time = std::chrono::seconds{1};
-
     [[nodiscard]] std::string_view doing() const { return value_ ? "write" : "read"; }
 
     /// Whether the outcome is a well-formed reply of the script whose first element is `first`.

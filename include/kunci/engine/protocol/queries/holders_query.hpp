@@ -12,12 +12,12 @@
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/queries/holders_answer.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/engine/scripts/holders_script.hpp>
 #include <kunci/lock_holders.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -63,7 +63,7 @@ class HoldersQuery {
         const auto answers = algo::count_if(nodes_, [](const Node& each) { return each.has_answered(); });
         is_over_ = is_over_ || open == 0 || answers + open < quorum_of(nodes_.size());
         if (tally_.has_quorum() && !tally_.depends_on(open))
-            ends_at_ = std::min(ends_at_, saturating_add(now, time_for_stragglers));
+            ends_at_ = std::min(ends_at_, saturating_add(now, times::wait_for_holders));
     }
 
     [[nodiscard]] bool awaits_outcomes() const { return !is_over_; }
@@ -94,9 +94,6 @@ class HoldersQuery {
     }
 
   private:
-    /// How long the other nodes get once a quorum has decided. One of them may have the queue.
-    static constexpr Duration time_for_stragglers = std::chrono::milliseconds{250};
-
     enum class Step : std::uint8_t { due, sent, ended };
 
     struct Node {

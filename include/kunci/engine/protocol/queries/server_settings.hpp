@@ -9,6 +9,7 @@
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/engine/scripts/script.hpp>
 #include <kunci/engine/scripts/settings_script.hpp>
 #include <kunci/time.hpp>
@@ -147,8 +148,8 @@ class ServerSettings {
         return info_field(reply.text(), "maxmemory_policy").value_or("");
     }
 
-    /// The sentinels take up to 3 s to elect and promote. The guide advises a ttl of three times the result.
-    [[nodiscard]] Duration length_of_failover() const { return failover_delay_ + std::chrono::seconds{3}; }
+    /// The guide advises a ttl of three times the result.
+    [[nodiscard]] Duration length_of_failover() const { return failover_delay_ + times::sentinel_election; }
 
     /// The master may die just before a refresh, and the last retry may fail just before the failover ends. With the
     /// default allowance for drift, that leaves a little more than half of the ttl.

@@ -4,10 +4,10 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
-#include <chrono>
 #include <cstddef>
 #include <optional>
 #include <string>
@@ -19,12 +19,9 @@ namespace kunci::detail::protocol {
 /// machine: it uses no clock, thread or socket.
 class NodeHealth {
   public:
-    /// A flapping server is reported as missed at most once in this period.
-    static constexpr Duration quiet_time = std::chrono::seconds{10};
     /// Even a healthy server has slight failures: a quorum was faster, or an idle connection was closed. They
-    /// count only if this many occur in a row, over at least `slight_failures_last`.
+    /// count only if this many occur in a row, over at least `times::slight_failures_last`.
     static constexpr std::size_t slight_failures = 3;
-    static constexpr Duration slight_failures_last = std::chrono::seconds{1};
 
     enum class Change { missed, back };
 
@@ -52,7 +49,8 @@ class NodeHealth {
         if (code == Errc::cancelled || is_missed_) return false;
         if (failures_++ == 0) failing_since_ = now;
         const bool is_slight = code == Errc::not_sent_in_time || code == Errc::connection_lost;
-        const bool lasts = failures_ >= slight_failures && now - failing_since_ >= slight_failures_last;
+        const bool lasts =
+            failures_ >= slight_failures && now - failing_since_ >= times::slight_failures_last;
         is_missed_ = lasts || !is_slight;
         return is_missed_;
     }
@@ -62,7 +60,7 @@ class NodeHealth {
         if (is_missed_ == reported_missed_ || (is_missed_ && now < quiet_until_)) return std::nullopt;
         reported_missed_ = is_missed_;
         if (!is_missed_) return Change::back;
-        quiet_until_ = saturating_add(now, quiet_time);
+        quiet_until_ = saturating_add(now, times::between_missed_reports);
         return Change::missed;
     }
 

@@ -3,11 +3,11 @@
 #include <kunci/detail/node_set.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <atomic>
-#include <chrono>
 #include <optional>
 #include <tuple>
 #include <vector>
@@ -21,9 +21,6 @@ namespace kunci::detail::protocol {
 /// has just failed it, while the subscription bears some `PollTimeouts` first.
 class QueueNode {
   public:
-    /// After this time on a later node, the first one gets another chance. If it hangs, that delays the client again.
-    static constexpr Duration longest_stay = std::chrono::seconds{10};
-
     explicit QueueNode(const Addresses& addresses) {
         for (NodeIndex node = 0; node < addresses.size(); ++node) nodes_.push_back(node);
         std::ranges::sort(nodes_, {}, [&](const NodeIndex& node) { return std::tie(addresses[node], node); });
@@ -50,7 +47,7 @@ class QueueNode {
     void note_failure(NodeIndex node, TimePoint at) {
         if (!stays_at(at)) {
             return_to_first();
-            until_.store(saturating_add(at, longest_stay), std::memory_order_relaxed);
+            until_.store(saturating_add(at, times::stay_on_later_node), std::memory_order_relaxed);
         }
         leave(node);
     }
@@ -72,7 +69,7 @@ class PollTimeouts {
     /// For a node that the client has left before. A first timeout soon after `now` is enough.
     [[nodiscard]] static PollTimeouts after_return(TimePoint now) {
         PollTimeouts timeouts;
-        timeouts.recur_since_ = now - longest_recurrence;
+        timeouts.recur_since_ = now - times::longest_recurring_stalls;
         timeouts.last_at_ = now;
         return timeouts;
     }
@@ -85,20 +82,14 @@ class PollTimeouts {
     /// Returns true if the client must leave. `were_others_prompt`: see `QueueTrouble`.
     [[nodiscard]] bool note_timeout(bool were_others_prompt, TimePoint now) {
         if (!silent_since_) silent_since_ = now;
-        if (now - *silent_since_ >= longest_silence) return true;
+        if (now - *silent_since_ >= times::longest_poll_silence) return true;
         if (!were_others_prompt) return false;  // the node may only be the last to end a stall of all
-        if (now > saturating_add(last_at_, time_to_recover)) recur_since_ = now;
+        if (now > saturating_add(last_at_, times::break_between_stalls)) recur_since_ = now;
         last_at_ = now;
-        return now - recur_since_ >= longest_recurrence;
+        return now - recur_since_ >= times::longest_recurring_stalls;
     }
 
   private:
-    static constexpr Duration longest_silence = std::chrono::seconds{1};
-    // A node that answers between its stalls is left if they go on for this long,
-    static constexpr Duration longest_recurrence = std::chrono::seconds{4};
-    // without a break of this length. A client meets only those stalls in which it happens to poll.
-    static constexpr Duration time_to_recover = std::chrono::seconds{10};
-
     std::optional<TimePoint> silent_since_;  // the first timeout that no reply has followed
     TimePoint recur_since_;
     TimePoint last_at_ = TimePoint::min();

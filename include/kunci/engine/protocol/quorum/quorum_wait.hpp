@@ -1,14 +1,12 @@
 #pragma once
 
-#include <kunci/engine/protocol/acquire/wait/times.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/queue_reply.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/engine/protocol/refresh/refresh_plan.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -36,8 +34,8 @@ class QuorumWait {
     /// queue hangs. But a caller that `has_result` does not give up a poll for that while it may merely be a little late.
     [[nodiscard]] Duration poll_timeout(Duration time_for_poll, Duration time_left, bool has_result) const {
         if (!has_other_nodes()) return Duration::max();
-        const Duration shortest = has_result ? std::max(wait::moment, 2 * time_for_poll) : Duration::zero();
-        return std::clamp(time_left / 2, shortest, std::max(longest_poll, 2 * time_for_poll));
+        const Duration shortest = has_result ? std::max(times::moment, 2 * time_for_poll) : Duration::zero();
+        return std::clamp(time_left / 2, shortest, std::max(times::quorum_poll_timeout, 2 * time_for_poll));
     }
 
     /// Call with each reply that leaves the waiter in the queue. Returns whether a try of all nodes must confirm it.
@@ -46,11 +44,12 @@ class QuorumWait {
         if (std::exchange(holder_, holder) != holder) {
             // A reader that waits for a group would take the other nodes in the gap that follows.
             const bool may_be_emptying = limit_ > 1 && holder == holder_of_other_type;
-            due_at_ = saturating_add(now, may_be_emptying ? time_to_empty : time_to_claim);
+            due_at_ =
+                saturating_add(now, may_be_emptying ? times::group_empties_in : times::holder_claims_in);
             pause_ = Duration::zero();
         }
         return has_other_nodes() && reply.ahead == 0 && reply.was_queued && holder != 0 && now >= due_at_ &&
-               reply.holder_ttl.value_or(worth_awaiting) >= worth_awaiting;
+               reply.holder_ttl.value_or(times::expiry_worth_awaiting) >= times::expiry_worth_awaiting;
     }
 
     /// A digest of the token on the node of the queue.
@@ -59,10 +58,11 @@ class QuorumWait {
     /// Call when such a try has failed. Those tries get rarer while they show that the key is no orphan, if they
     /// leave keys to give back (`is_costly`), or if that holder `notifies` at its release.
     void note_try(bool holder_has_quorum, bool is_costly, bool notifies, TimePoint now) {
-        const Duration longest =
-            is_costly ? longest_pause : static_cast<int>(nodes_) * quiet_pause_for_each_node;
+        const Duration longest = is_costly ? times::longest_orphan_pause
+                                           : static_cast<int>(nodes_) * times::orphan_pause_for_each_node;
         const bool gets_rarer = holder_has_quorum && (is_costly || notifies);
-        pause_ = gets_rarer ? std::clamp(2 * pause_, shortest_pause, longest) : Duration::zero();
+        pause_ =
+            gets_rarer ? std::clamp(2 * pause_, times::shortest_orphan_pause, longest) : Duration::zero();
         due_at_ = saturating_add(now, pause_);
         // That holder has the node of the queue now. So the next turn comes from its release, and is worth keeping.
         if (holder_has_quorum) keeps_turn_until_.reset();
@@ -77,8 +77,8 @@ class QuorumWait {
     [[nodiscard]] std::optional<Duration> keep_turn(Duration round_trip, Duration retry_interval,
                                                     TimePoint now) {
         if (!keeps_turn_until_) {
-            keeps_turn_until_ = now + RefreshPlan::first_claim_pause + round_trip;
-            pause_in_turn_ = first_pause_in_turn;
+            keeps_turn_until_ = now + times::first_claim_pause + round_trip;
+            pause_in_turn_ = times::first_pause_in_turn;
         }
         if (now >= *keeps_turn_until_) return std::nullopt;
         const Duration pause = std::min({pause_in_turn_, retry_interval, *keeps_turn_until_ - now});
@@ -90,31 +90,18 @@ class QuorumWait {
     /// the queue, and the holder may release soon.
     [[nodiscard]] Duration pause_after_turn(Duration retry_interval) {
         const Duration pause = std::min(pause_after_turn_, retry_interval);
-        pause_after_turn_ = std::min(2 * pause, longest_pause);
+        pause_after_turn_ = std::min(2 * pause, times::longest_pause_after_turn);
         return pause;
     }
 
   private:
-    static constexpr Duration longest_poll = std::chrono::milliseconds{250};
-    // A new holder may still be claiming the other nodes.
-    static constexpr Duration time_to_claim = std::chrono::milliseconds{10};
-    // A group takes up to 0.9 s to empty before a gap.
-    static constexpr Duration time_to_empty = std::chrono::seconds{1};
-    // The keys of one holder expire at slightly different times. A winner should get the queue's node, too.
-    static constexpr Duration worth_awaiting = std::chrono::milliseconds{40};
-    static constexpr Duration first_pause_in_turn = std::chrono::milliseconds{1};
-    static constexpr Duration shortest_pause = std::chrono::milliseconds{100};
-    static constexpr Duration longest_pause = std::chrono::seconds{30};
-    // It keeps a standby under three requests a second, on any number of nodes.
-    static constexpr Duration quiet_pause_for_each_node = std::chrono::milliseconds{700};
-
     std::size_t nodes_;
     std::int64_t limit_;
     std::int64_t holder_ = 0;  // 0 in a gap or a reservation
     Duration pause_{0};
     TimePoint due_at_;
     std::optional<TimePoint> keeps_turn_until_;
-    Duration pause_after_turn_ = wait::moment;
+    Duration pause_after_turn_ = times::moment;
     Duration pause_in_turn_{0};
 };
 

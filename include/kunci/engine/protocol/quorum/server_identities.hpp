@@ -6,11 +6,11 @@
 #include <kunci/connection/server_info.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <array>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -85,7 +85,7 @@ class ServerIdentities {
     /// Returns twins that should reconnect, and forgets their identities. Their host names may have been
     /// corrected, which only a new session shows. They count as twins again if the new sessions confirm it.
     [[nodiscard]] std::optional<Twins> take_twins_to_reconnect(TimePoint now) {
-        if (now < saturating_add(twins_since_, fresh_for)) return std::nullopt;
+        if (now < saturating_add(twins_since_, times::fresh_identity)) return std::nullopt;
         const std::optional<Twins> twins = find_twins();
         if (twins) nodes_[twins->first].known = nodes_[twins->second].known = false;
         any_twins_ = find_twins().has_value();
@@ -93,9 +93,6 @@ class ServerIdentities {
     }
 
   private:
-    /// How long a reply to `INFO server` is recent enough to justify refusing locks.
-    static constexpr Duration fresh_for = std::chrono::milliseconds{250};
-
     struct Session {
         std::uint64_t origin = 0;  // as reported by the connection
         std::uint64_t server = 0;  // 0: the server reports no identity
@@ -124,7 +121,8 @@ class ServerIdentities {
         if (!twins) return;
         Node& first = nodes_[twins->first];
         Node& second = nodes_[twins->second];
-        if (now - std::min(first.learnt_at, second.learnt_at) > fresh_for) first.known = second.known = false;
+        if (now - std::min(first.learnt_at, second.learnt_at) > times::fresh_identity)
+            first.known = second.known = false;
     }
 
     [[nodiscard]] std::optional<Twins> find_twins() const {

@@ -1,18 +1,14 @@
 #pragma once
 
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <cstddef>
 #include <utility>
 #include <vector>
 
 namespace kunci::detail::protocol {
-
-/// How long a guard lets its server go unchecked. It is the same for any `ttl`, because a rival does not know the `ttl`
-/// of the holder that a restart has forgotten.
-inline constexpr Duration heartbeat_interval = std::chrono::seconds{1};
 
 /// Decides which guards of a client get a heartbeat, and when. It uses no clock, thread or socket. Not thread-safe.
 ///
@@ -36,10 +32,6 @@ class HeartbeatPlan {
         bool is_lacking = false;
     };
 
-    /// A heartbeat may be this late. Otherwise each guard that is almost old enough for one could cost a review.
-    static constexpr Duration shortest_review_pause = std::chrono::milliseconds{50};
-    static_assert(heartbeat_interval + shortest_review_pause < restart_grace);
-
     /// Call when a key is missing that was last confirmed at `confirmed_at`. Returns true if a review is due now.
     ///
     /// What a sweep finds causes no further one. Nor does what is found right after `new_server_at`, since a new server
@@ -48,7 +40,7 @@ class HeartbeatPlan {
                                     TimePoint now) {
         Server& server = server_at(index);
         const auto is_found_by = [&](TimePoint began_at, TimePoint ended_at) {
-            return confirmed_at < began_at && now < saturating_add(ended_at, time_for_replies);
+            return confirmed_at < began_at && now < saturating_add(ended_at, times::replies_of_sweep);
         };
         if (is_found_by(server.swept_at, server.sweep_ends_at) || is_found_by(new_server_at, new_server_at))
             return false;
@@ -69,7 +61,7 @@ class HeartbeatPlan {
         Review& review = server.review;
         if (review.oldest.guard == nullptr || is_better_test(key, review.oldest)) review.oldest = key;
         const TimePoint due_at =
-            saturating_add(std::max(server.checked_at, key.confirmed_at), heartbeat_interval);
+            saturating_add(std::max(server.checked_at, key.confirmed_at), times::heartbeat_interval);
         review.due_at = std::min(review.due_at, due_at);
         ++considered_;
         const bool is_old = key.confirmed_at <= server.checked_at;
@@ -94,10 +86,10 @@ class HeartbeatPlan {
             if (next <= now) {
                 choose(server.review.oldest);
                 server.checked_at = now;
-                next = saturating_add(now, heartbeat_interval);
+                next = saturating_add(now, times::heartbeat_interval);
             }
-            next = std::max(next, now + shortest_review_pause);
-            const TimePoint may_sweep_at = saturating_add(server.swept_at, heartbeat_interval);
+            next = std::max(next, now + times::shortest_review_pause);
+            const TimePoint may_sweep_at = saturating_add(server.swept_at, times::heartbeat_interval);
             if (server.wants_sweep && now >= may_sweep_at) {
                 server.sweep_ends_at = sweep(index);
                 server.swept_at = server.checked_at = now;
@@ -112,8 +104,6 @@ class HeartbeatPlan {
   private:
     /// A review of very many guards ends after this many keys, once each server has one that is old enough.
     static constexpr std::size_t enough_keys = 256;
-    /// A sweep is over this long after its last request. That is less than a heartbeat, so the next can start a sweep.
-    static constexpr Duration time_for_replies = std::chrono::milliseconds{500};
 
     /// What a review has found among the keys of one server.
     struct Review {

@@ -5,11 +5,10 @@
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/engine/protocol/refresh/heartbeat_plan.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <utility>
@@ -40,13 +39,10 @@ class RefreshPlan {
     /// No refresh is sent from then on.
     [[nodiscard]] TimePoint until() const { return until_; }
 
-    /// A lock that is released sooner than this pays for no early claim.
-    static constexpr Duration first_claim_pause = std::chrono::milliseconds{50};
-
     /// Schedules the node's first request after the grant.
     void plan_first(LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
         node.was_not_awaited = !node.has_key() && node.key_without_answer().acquire_pending();
-        node.claims_from = now + first_claim_pause;
+        node.claims_from = now + times::first_claim_pause;
         plan_regular(node, terms, now);
         plan_claim(node, terms, now);
     }
@@ -117,14 +113,13 @@ class RefreshPlan {
 
   private:
     static constexpr int ticks_per_interval = 100;
-    static constexpr Duration shortest_claim_pause = std::chrono::milliseconds{10};
 
     /// How much jitter and rounding to a tick together may bring a regular refresh forward.
     [[nodiscard]] static Duration longest_lead(Duration interval) { return interval / 10; }
 
     /// Each guard sends its own claims and confirmations, unlike the heartbeat. So they get rarer with a long `ttl`.
     [[nodiscard]] static Duration longest_extra_pause(const LeaseTerms& terms) {
-        return std::max(terms.ttl / 30, heartbeat_interval);
+        return std::max(terms.ttl / 30, times::heartbeat_interval);
     }
 
     /// The pause before the next claim of a node that lacks the key. After a refusal, the other key is most often that of
@@ -136,7 +131,8 @@ class RefreshPlan {
     }
     [[nodiscard]] static Duration growing_pause(const LeaseNode& node, const LeaseTerms& terms,
                                                 TimePoint now) {
-        return std::clamp((now - node.claims_from) / 16, shortest_claim_pause, longest_extra_pause(terms));
+        return std::clamp((now - node.claims_from) / 16, times::shortest_claim_pause,
+                          longest_extra_pause(terms));
     }
 
     void plan_regular(LeaseNode& node, const LeaseTerms& terms, TimePoint now) {

@@ -4,6 +4,7 @@
 #include <kunci/detail/node_set.hpp>
 #include <kunci/engine/protocol/client/timers.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <cstddef>
@@ -112,7 +113,7 @@ class RefreshQueue {
     };
 
     [[nodiscard]] std::optional<Request> poll(std::shared_ptr<Refreshable> due, TimePoint now) {
-        Poll poll{schedule_, std::move(due), saturating_add(now, pause_after_exception)};
+        Poll poll{schedule_, std::move(due), saturating_add(now, times::pause_after_exception)};
         // Allocate first: nothing may throw once the request exists. An unused entry serves the next request.
         Refresh& refresh = in_flight_[next_id_];
         auto request = poll.lease->next_refresh(now, busy_, next_id_);

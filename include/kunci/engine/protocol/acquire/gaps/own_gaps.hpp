@@ -1,12 +1,10 @@
 #pragma once
 
 #include <kunci/engine/protocol/acquire/lock_notes.hpp>
-#include <kunci/engine/scripts/queue_functions.hpp>
-#include <kunci/engine/scripts/script.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>
-#include <chrono>
 #include <optional>
 #include <string_view>
 
@@ -41,8 +39,8 @@ class OwnGaps {
         if (now < *due_at_) return;
         was_missed_ = is_step_in_flight;
         if (was_missed_) return;
-        ends_at_ = saturating_add(now, length);
-        due_at_ = saturating_add(now, period);
+        ends_at_ = saturating_add(now, times::gap);
+        due_at_ = saturating_add(now, times::gap_period);
     }
 
     void note_step(TimePoint now) {
@@ -50,14 +48,9 @@ class OwnGaps {
     }
 
   private:
-    static constexpr Duration length =
-        std::chrono::milliseconds{scripts::constant(scripts::gap_constants, "GAP_MS")};
-    static constexpr Duration period =
-        std::chrono::milliseconds{scripts::constant(scripts::gap_functions, "GAP_PERIOD_MS")};
-
     /// The first gap comes a period after the first release, so that brief contention never pays for one.
     void start_clock(TimePoint now) {
-        if (!due_at_) due_at_ = saturating_add(now, period);
+        if (!due_at_) due_at_ = saturating_add(now, times::gap_period);
     }
 
     std::optional<TimePoint> due_at_;
@@ -65,7 +58,7 @@ class OwnGaps {
     bool was_missed_ = false;
 };
 
-/// Carries the clock of `OwnGaps` from a line whose last caller has got the lock to the line that forms behind that holder.
+/// Carries the clock of `OwnGaps` from a line whose last caller has got the lock to the line that forms behind it.
 /// Two threads that take turns have a new line for each turn, and would otherwise never leave a gap. Thread-safe.
 ///
 /// A clock that is displaced by that of another lock delays a gap. One whose holder never releases costs a later line a

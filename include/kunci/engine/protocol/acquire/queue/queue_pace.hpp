@@ -2,12 +2,12 @@
 
 #include <kunci/detail/jitter.hpp>
 #include <kunci/engine/protocol/node/queue_reply.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/engine/scripts/queue_scripts.hpp>
 #include <kunci/engine/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <utility>
@@ -19,9 +19,6 @@ namespace kunci::detail::protocol {
 /// Messages can be lost, holders can die or send none, and the waiters ahead can freeze. So every waiter polls.
 /// engine/design/queue.md has the table of the pauses, under "Polls".
 struct QueuePace {
-    static constexpr Duration longest_pause_near_front =
-        std::chrono::milliseconds{scripts::constant(scripts::waiter_functions, "PAUSE_MS")};
-
     std::int64_t position = 0;     ///< How many waiters were ahead at the last poll.
     bool holder_notifies = false;  ///< The holder's release will send a message.
     std::int64_t polls = 0;        ///< Of the queue, in this wait.
@@ -38,52 +35,50 @@ struct QueuePace {
     /// The least pause behind a holder whose release sends a message. It is shorter than a reservation, so a lost
     /// message costs no turn, unless the waiter's `ttl` is under a second.
     [[nodiscard]] static Duration quiet_pause(Jitter& jitter) {
-        return longest_pause_near_front * 9 / 10 - jitter.up_to(longest_pause_near_front / 10);
+        return times::longest_pause_near_front * 9 / 10 - jitter.up_to(times::longest_pause_near_front / 10);
     }
 
     [[nodiscard]] Duration pause_of_listener(Duration retry_interval) const {
         if (position > near_front)
-            return longest_pause_near_front * std::min(position, far_back) / near_front;
-        const Duration of_first = std::min(retry_interval, longest_pause);
-        return position == 0 ? of_first : doubled(of_first, position, longest_pause_near_front);
+            return times::longest_pause_near_front * std::min(position, far_back) / near_front;
+        const Duration of_first = std::min(retry_interval, times::longest_poll_pause);
+        return position == 0 ? of_first : doubled(of_first, position, times::longest_pause_near_front);
     }
 
     /// The lock stands idle from the reservation to the next poll. Growing pauses keep that short in a fast queue.
     [[nodiscard]] Duration pause_of_poller(Duration retry_interval, Duration ttl) const {
         const Duration of_first =
-            doubled(std::chrono::milliseconds{2}, polls, std::min(retry_interval, longest_pause));
+            doubled(times::first_pause_of_poller, polls, std::min(retry_interval, times::longest_poll_pause));
         return std::min(std::max(of_first, head_start_of_others()), reservation(ttl, {}) / 2);
     }
 
     /// How much later than the first waiter this one polls when the holder's key expires. It must poll too,
     /// because the waiters ahead may have died with the holder. Once it had to act for them, they get no head start.
     [[nodiscard]] Duration head_start_of_others() const {
-        return own_move ? Duration::zero() : std::min(position, 4 * far_back) * head_start;
+        return own_move ? Duration::zero() : std::min(position, 4 * far_back) * times::head_start;
     }
 
     /// How long an entry counts. `time_for_poll`: two round trips.
     [[nodiscard]] static Duration life(Duration retry_interval, Duration time_for_poll) {
-        return polls_to_miss *
-               std::clamp(std::max(retry_interval, time_for_poll), longest_pause_near_front, longest_pause);
+        return polls_to_miss * std::clamp(std::max(retry_interval, time_for_poll),
+                                          times::longest_pause_near_front, times::longest_poll_pause);
     }
 
     /// The most that the waiter can delay the others. On a slow link, that is four round trips: the message and
     /// the claim, a poll in flight, the text of a script, and one to spare.
     [[nodiscard]] static Duration reservation(Duration ttl, Duration time_for_poll) {
-        return std::min(ttl, std::max(longest_pause_near_front, 2 * std::min(time_for_poll, longest_pause)));
+        return std::min(
+            ttl, std::max(times::usual_reservation, 2 * std::min(time_for_poll, times::longest_poll_pause)));
     }
 
   private:
     static constexpr std::int64_t near_front = scripts::constant(scripts::turn_functions, "NEAR_RANK");
     static constexpr std::int64_t far_back = scripts::constant(scripts::waiter_functions, "FAR_RANK");
-    // Bounds how long the entry of a dead waiter stays on the server.
-    static constexpr Duration longest_pause = std::chrono::minutes{1};
-    static constexpr Duration head_start = std::chrono::milliseconds{5};
     static constexpr std::int64_t polls_to_miss =
         scripts::constant(scripts::waiter_functions, "POLLS_TO_MISS");
 
-    [[nodiscard]] static Duration doubled(Duration pause, std::int64_t times, Duration longest) {
-        for (; times > 0 && pause < longest; --times) pause *= 2;
+    [[nodiscard]] static Duration doubled(Duration pause, std::int64_t count, Duration longest) {
+        for (; count > 0 && pause < longest; --count) pause *= 2;
         return std::min(pause, longest);
     }
 };
@@ -100,11 +95,11 @@ class Barging {
     /// Call after each poll. `holder`: a digest of its token; 0 unless the waiter is first and expects no message.
     void note(std::int64_t holder, TimePoint now) {
         const std::int64_t before = std::exchange(holder_, holder);
-        if (holder == 0 || now - changed_at_ > longest_tenure) changes_ = 0;
+        if (holder == 0 || now - changed_at_ > times::longest_barging_tenure) changes_ = 0;
         if (holder == 0 || before == 0 || holder == before || now < rests_until_) return;
         if (++changes_ == 1) began_at_ = now;
         changed_at_ = now;
-        if (changes_ < fewest_changes || now - began_at_ < shortest_hunt) return;
+        if (changes_ < fewest_changes || now - began_at_ < times::shortest_fast_polling) return;
         changes_ = 0;
         rests_until_ = saturating_add(now, (now - began_at_) * rest_factor_);
         rest_factor_ = std::min(8 * rest_factor_, 64);
@@ -113,16 +108,12 @@ class Barging {
     /// From the second new holder on, each one cuts the pause to a sixteenth.
     [[nodiscard]] Duration shortened(Duration pause) const {
         if (changes_ < 2) return pause;
-        return std::clamp(pause / (1 << 4 * std::min(changes_ - 1, 4)), std::min(pause, shortest_pause),
-                          pause);
+        return std::clamp(pause / (1 << 4 * std::min(changes_ - 1, 4)),
+                          std::min(pause, times::shortest_fast_pause), pause);
     }
 
   private:
-    // Polling through a longer one would cost the server too much.
-    static constexpr Duration longest_tenure = std::chrono::seconds{5};
-    static constexpr Duration shortest_pause = std::chrono::microseconds{50};
-    // The fast polls go on for at least this time, and for this number of new holders.
-    static constexpr Duration shortest_hunt = std::chrono::seconds{3};
+    // The fast polls go on for at least this number of new holders.
     static constexpr int fewest_changes = 8;
 
     std::int64_t holder_ = 0;

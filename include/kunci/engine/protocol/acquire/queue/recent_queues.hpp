@@ -2,10 +2,10 @@
 
 #include <kunci/engine/protocol/acquire/lock_notes.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>
-#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <string_view>
@@ -37,7 +37,7 @@ class RecentQueues {
         }
         note->ticket = ticket;
         note->hand_overs_left = hand_overs_of_a_note;
-        notes_.keep(*note, key, saturating_add(now, recent_for));
+        notes_.keep(*note, key, saturating_add(now, times::recent_queue));
     }
 
     /// Returns each note of `key` once. Two waits with one ticket could pass it to and fro for ever.
@@ -47,7 +47,7 @@ class RecentQueues {
         const std::int64_t ticket = note->ticket;
         const TimePoint until = notes_.drop(*note);
         if (now >= until) return std::nullopt;
-        return RecentQueue{ticket, recent_for - (until - now)};
+        return RecentQueue{ticket, times::recent_queue - (until - now)};
     }
 
     /// Call after each release of a Redlock. `node`: where it gives a waiter its turn, if anybody waits. That is assumed
@@ -60,7 +60,7 @@ class RecentQueues {
             --note->hand_overs_left;
             note->node_of_turn = *node;
         }
-        note->turn_until = hands_over ? saturating_add(now, turn_lasts) : TimePoint::min();
+        note->turn_until = hands_over ? saturating_add(now, times::usual_reservation) : TimePoint::min();
     }
 
     /// Returns the node of a hand-over whose waiter may not have claimed its turn yet.
@@ -80,10 +80,6 @@ class RecentQueues {
 
     // The first may leave a gap, and only the second give a turn.
     static constexpr int hand_overs_of_a_note = 2;
-    // As long as a reservation usually does.
-    static constexpr Duration turn_lasts = std::chrono::seconds{1};
-    // The subscription stays open for as long.
-    static constexpr Duration recent_for = std::chrono::seconds{5};
 
     LockNotes<Fields, 64> notes_;
 };

@@ -5,10 +5,10 @@
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/queue_node.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -70,7 +70,7 @@ class SubscriptionPlan {
         }
         // The message may still be on its way. If it does not come, the link is dead without a sign.
         if (state_ == State::listening && std::max(opened_at_, heard_at_) <= *trouble.unheard_since)
-            hear_by_ = std::min(hear_by_, saturating_add(now, longest_message_delay));
+            hear_by_ = std::min(hear_by_, saturating_add(now, times::longest_message_delay));
         return false;
     }
 
@@ -86,10 +86,10 @@ class SubscriptionPlan {
     // ---- for the thread that subscribes ----------------------------------------------------------------
 
     [[nodiscard]] Step next(TimePoint now) {
-        const bool is_idle = waiters_ == 0 && now >= saturating_add(waited_at_, linger);
+        const bool is_idle = waiters_ == 0 && now >= saturating_add(waited_at_, times::subscription_linger);
         if (state_ == State::listening && now >= hear_by_) replace(now);
         if (state_ == State::listening && node() != queue_node_.first() &&
-            now - opened_at_ >= QueueNode::longest_stay) {
+            now - opened_at_ >= times::stay_on_later_node) {
             start_over();
             timeouts_ = PollTimeouts::after_return(now);
         }
@@ -118,7 +118,8 @@ class SubscriptionPlan {
     /// The lock of the newest waiter, for the check.
     [[nodiscard]] std::string_view last_key() const { return last_key_; }
     [[nodiscard]] TimePoint wake_at(TimePoint now) const {
-        return std::min(saturating_add(now, longest_sleep), state_ == State::closed ? retry_at_ : hear_by_);
+        return std::min(saturating_add(now, times::longest_subscriber_sleep),
+                        state_ == State::closed ? retry_at_ : hear_by_);
     }
 
     void note_subscribed(bool succeeded, TimePoint now) {
@@ -145,27 +146,17 @@ class SubscriptionPlan {
     /// Call when the subscription has ended by itself.
     void note_closed(TimePoint now) {
         if (state_ != State::listening) return;
-        back_off(now, longest_pause_after_close);
+        back_off(now, times::longest_pause_after_close);
         state_ = State::closing;
     }
 
   private:
     enum class State { closed, opening, listening, closing };
 
-    // How long the subscription stays open after the last wait.
-    static constexpr Duration linger = std::chrono::seconds{5};
-    static constexpr Duration longest_sleep = std::chrono::seconds{1};
-    static constexpr Duration longest_message_delay = std::chrono::seconds{1};
-    static constexpr Duration shortest_pause = std::chrono::milliseconds{100};
-    static constexpr Duration longest_pause_after_close = std::chrono::seconds{2};
-    static constexpr Duration longest_pause_after_failure = std::chrono::seconds{10};
-    // A subscription that has lasted this long resets the backoff.
-    static constexpr Duration sound_after = std::chrono::seconds{4};
-
     void fail(TimePoint now) {
         queue_node_.leave(node());
         if (node() == queue_node_.first()) {  // all have failed
-            back_off(now, longest_pause_after_failure);
+            back_off(now, times::longest_pause_after_failure);
             queue_node_.return_to_first();
         }
         timeouts_ = {};
@@ -174,7 +165,7 @@ class SubscriptionPlan {
 
     /// The node is not to blame for a dead link, so the next subscription goes to the same one.
     void replace(TimePoint now) {
-        back_off(now, longest_pause_after_failure);
+        back_off(now, times::longest_pause_after_failure);
         stop_using();
     }
 
@@ -191,10 +182,11 @@ class SubscriptionPlan {
 
     /// The first retry comes at once.
     void back_off(TimePoint now, Duration longest) {
-        if (state_ == State::listening && now - opened_at_ >= sound_after) pause_ = Duration::zero();
+        if (state_ == State::listening && now - opened_at_ >= times::sound_subscription)
+            pause_ = Duration::zero();
         pause_ = std::min(pause_, longest);
         retry_at_ = saturating_add(now, pause_ - jitter_.up_to(pause_ / 2));
-        pause_ = std::max(2 * pause_, shortest_pause);
+        pause_ = std::max(2 * pause_, times::shortest_subscribe_pause);
     }
 
     QueueNode queue_node_;

@@ -19,6 +19,7 @@
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/quorum/split_votes.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
@@ -271,7 +272,7 @@ class Caller {
     void try_again(TimePoint at) {
         if (is_over()) return;
         become(State::resting);
-        wake_at_ = has_time(at, wait::StepTime::margin) ? at : policy_.ends_at();
+        wake_at_ = has_time(at, times::step_margin) ? at : policy_.ends_at();
     }
     /// The same after a failure, but no longer for the line.
     void go_alone(Duration retry_interval) {
@@ -301,7 +302,7 @@ class Caller {
         if (backs_off())
             return wait::after(ended_at_, wait::rest_after_unknown_errors(report_.times()), jitter_);
         return is_late() ? ended_at_
-                         : wait::after(ended_at_, std::min(retry_interval, wait::longest_rest), jitter_);
+                         : wait::after(ended_at_, std::min(retry_interval, times::longest_rest), jitter_);
     }
 
     /// A step whose reply comes after the wait could only turn a definite result into an unknown one.

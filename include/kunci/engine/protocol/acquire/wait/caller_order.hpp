@@ -4,6 +4,7 @@
 #include <kunci/engine/protocol/acquire/wait/cancellations.hpp>
 #include <kunci/engine/protocol/acquire/wait/line_member.hpp>
 #include <kunci/engine/protocol/acquire/wait/times.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -52,7 +53,7 @@ class CallerOrder {
         TimePoint until = TimePoint::min();
         for (const auto& [key, absent] : absent_) {
             if (key < by_call(member))
-                until = std::max(until, saturating_add(absent->absent_since, wait::moment));
+                until = std::max(until, saturating_add(absent->absent_since, times::moment));
         }
         return until;
     }

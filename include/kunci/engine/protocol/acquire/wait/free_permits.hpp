@@ -1,9 +1,9 @@
 #pragma once
 
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <cstdint>
 
 namespace kunci::detail::protocol {
@@ -46,13 +46,10 @@ class FreePermits {
     void note_hand_over(bool has_entry, TimePoint now) {
         if (++hand_overs_ == 1 && has_entry) return;
         rivals_ = hand_overs_ - (has_entry ? 1 : 0);
-        has_rivals_until_ = saturating_add(now, rivals_return_in);
+        has_rivals_until_ = saturating_add(now, times::rivals_return_in);
     }
 
   private:
-    // For so long, another client is expected to queue again after its turn.
-    static constexpr Duration rivals_return_in = std::chrono::seconds{1};
-
     std::int64_t count_ = 0;
     std::int64_t reported_ = 0;
     TimePoint reported_at_ = TimePoint::min();

@@ -20,6 +20,7 @@
 #include <kunci/engine/protocol/acquire/wait/times.hpp>
 #include <kunci/engine/protocol/quorum/quorum_wait.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -89,7 +90,7 @@ class Line {
         join(member, goes_first, now);
         stand(member);
         result_.show_to(member.caller);
-        const bool is_stale = saturating_add(result_.at(), std::max(wait::moment, step_time_.last())) <= now;
+        const bool is_stale = saturating_add(result_.at(), std::max(times::moment, step_time_.last())) <= now;
         if (goes_first || (is_stale && state_ == State::pausing)) {
             const bool would_pass_queue = result_.count() == 0 && !entry_.can_poll();
             plan_.plan(would_pass_queue ? Reason::awaiting_subscription : Reason::new_caller, now);
@@ -250,8 +251,7 @@ class Line {
     /// A caller that has heard no result tries alone while there is still time, because the step of another may hang.
     [[nodiscard]] TimePoint end_of_standing(const LineMember& member) const {
         if (member.caller.attempts() != 0) return member.deadline();
-        return saturating_add(member.deadline(),
-                              -std::max(RetryPolicy::shortest_first_try, step_time_.typical()));
+        return saturating_add(member.deadline(), -std::max(times::shortest_first_try, step_time_.typical()));
     }
 
     // ---- taking a step ---------------------------------------------------------------------------------
@@ -259,7 +259,7 @@ class Line {
     /// How much of its wait the first member must have left for a step. If no other could take it, any chance is worth it.
     [[nodiscard]] Duration time_needed() const {
         if (order_.ready() > 1) return step_time_.typical();
-        return entry_.has_turn() ? wait::StepTime::margin : step_time_.fastest();
+        return entry_.has_turn() ? times::step_margin : step_time_.fastest();
     }
 
     void offer_step(LineMember& member, Reason reason, TimePoint now) {
@@ -289,7 +289,7 @@ class Line {
         // A line outside the queue takes a free permit directly. One in the queue asks for its turn.
         if (!entry_.exists()) return !permits_.any();
         // A slow link may leave no time to ask for the turn and then to take it. A claim takes it, if it has come.
-        return !entry_.has_position() || step_time_.typical() < RetryPolicy::shortest_first_try ||
+        return !entry_.has_position() || step_time_.typical() < times::shortest_first_try ||
                caller.has_time(now, step_time_.last());
     }
 
@@ -312,7 +312,7 @@ class Line {
         plan_.keep_terms_of_entry(caller.terms().ttl);
         // The entry ends before the last wait does, so that the lock is not reserved for a line that has gone.
         const Duration rest = saturating_until(now, order_.latest_deadline()) -
-                              std::min(step_time_.typical(), RetryPolicy::shortest_first_try);
+                              std::min(step_time_.typical(), times::shortest_first_try);
         const QueueTerms terms{.life = QueuePace::life(order_.retry_interval(), step_time_.last()),
                                .reservation = QueuePace::reservation(caller.terms().ttl, step_time_.last()),
                                .rest_of_wait = std::max<Duration>(rest, std::chrono::milliseconds{1})};

@@ -10,6 +10,7 @@
 #include <kunci/engine/protocol/acquire/wait/times.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/quorum/quorum_wait.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -65,7 +66,7 @@ class PollPlan {
                 plan_at({soon_after(now + pause_after_grant(reason)), reason});
                 return plan_expiry(line_.result.report().verdict(), now);
             case Reason::near_front:
-                return plan_at({wait::after(now, QueuePace::longest_pause_near_front, jitter_), reason});
+                return plan_at({wait::after(now, times::longest_pause_near_front, jitter_), reason});
             case Reason::entry_expires:
                 return plan_at({now + saturating_until(now, line_.order.latest_deadline()) / 2, reason});
             case Reason::pace:  // counts from the last result
@@ -103,14 +104,14 @@ class PollPlan {
 
     /// That is 25 to 50 ms later, by default.
     [[nodiscard]] TimePoint soon_after(TimePoint start) {
-        return wait::after(start, std::min(retry_interval(), wait::moment), jitter_);
+        return wait::after(start, std::min(retry_interval(), times::moment), jitter_);
     }
 
     /// After a round trip, a release could have ended. After the longer pause, so has any release that a poll after the
     /// shorter pause could cross.
     [[nodiscard]] Duration pause_after_grant(Reason reason) const {
         const Duration step = line_.step_time.typical();
-        return reason == Reason::own_gap_missed ? wait::moment + 2 * step : step / 2;
+        return reason == Reason::own_gap_missed ? times::moment + 2 * step : step / 2;
     }
 
     [[nodiscard]] bool will_be_notified() const {

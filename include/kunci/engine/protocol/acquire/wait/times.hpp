@@ -3,22 +3,17 @@
 #include <kunci/detail/jitter.hpp>
 #include <kunci/engine/protocol/acquire/gaps/gap_rules.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <utility>
 
-// The times by which a wait goes. `QueuePace` has those of an entry in the queue.
+// The times that a wait works out as it goes. `QueuePace` has those of an entry in the queue.
 
 namespace kunci::detail::protocol::wait {
-
-/// A result counts as new for this long. It also is the longest pause of a line that must poll soon.
-inline constexpr Duration moment = std::chrono::milliseconds{50};
-/// The longest pause after a failure, which does not show when the lock becomes free.
-inline constexpr Duration longest_rest = std::chrono::seconds{1};
 
 /// By how much restarts may put off a call. One restart can do so twice, because a server tells its age in whole
 /// seconds. Only a server that keeps crashing needs more.
@@ -33,20 +28,18 @@ inline constexpr Duration longest_rest = std::chrono::seconds{1};
     // Calls that came one after another must not meet. So they keep their order, and a quarter of their distance.
     const Duration passed = restart_grace - std::min(saturating_until(now, grace_ends_at), restart_grace);
     const TimePoint at = grace_ends_at + passed / 4;
-    // That node may soon grant the lock, and the quorum then needs no young server.
-    constexpr Duration shortest_pause = std::chrono::milliseconds{10};
-    return was_contended ? std::min(at, now + std::max(delay, shortest_pause)) : at;
+    return was_contended ? std::min(at, now + std::max(delay, times::shortest_pause_in_grace)) : at;
 }
 
 /// The longest pause after so many unknown errors in a row. A provider may count the requests that it refuses.
 [[nodiscard]] inline Duration rest_after_unknown_errors(std::size_t count) {
-    return longest_rest * (1 << (std::clamp<std::size_t>(count, 1, 4) - 1));
+    return times::longest_rest * (1 << (std::clamp<std::size_t>(count, 1, 4) - 1));
 }
 
 /// Whether a wait is too short to stand behind others without a try: their next poll may come too late, or they may
 /// wait only for a gap.
 [[nodiscard]] inline bool tries_first(const RetryPolicy& policy, std::int64_t limit) {
-    return (policy.wait_timeout - RetryPolicy::shortest_first_try) / 2 < policy.retry_interval ||
+    return (policy.wait_timeout - times::shortest_first_try) / 2 < policy.retry_interval ||
            gaps::must_pass_gap(policy, limit);
 }
 
@@ -59,15 +52,15 @@ inline constexpr Duration longest_rest = std::chrono::seconds{1};
 /// so save the follow-up releases. A Redlock waits briefly, because its keys on the other nodes wait too.
 [[nodiscard]] inline TimePoint last_outcomes_by(TimePoint cancelled_at, const LeaseTerms& terms) {
     return saturating_add(cancelled_at,
-                          terms.nodes > 1 ? moment : background_timeout(terms.operation_timeout));
+                          terms.nodes > 1 ? times::moment : background_timeout(terms.operation_timeout));
 }
 
 /// How long a line expects a poll and a claim to take. Value type.
 class StepTime {
   public:
-    static constexpr Duration margin = std::chrono::milliseconds{1};
-
-    [[nodiscard]] static Duration estimate(Duration round_trip) { return 2 * round_trip + margin; }
+    [[nodiscard]] static Duration estimate(Duration round_trip) {
+        return 2 * round_trip + times::step_margin;
+    }
 
     /// Steps that overlap count as one, because one stall delays them all.
     void note(Duration estimate, TimePoint began_at, TimePoint ended_at) {
@@ -87,14 +80,16 @@ class StepTime {
     /// The smaller of the last two estimates. One slow step must not end the polling long before the wait.
     [[nodiscard]] Duration typical() const { return std::min(last_, before_); }
     /// The same with a margin for jitter. A step that is cut off costs the turn, and the client's connection.
-    [[nodiscard]] Duration ample() const { return typical() + std::min(typical(), moment) + 10 * margin; }
+    [[nodiscard]] Duration ample() const {
+        return typical() + std::min(typical(), times::moment) + 10 * times::step_margin;
+    }
     /// The least that is still possible. Slow steps may have met stalls, and only a further step can show that.
     [[nodiscard]] Duration fastest() const { return std::min(fastest_, typical()); }
 
   private:
     Duration fastest_ = Duration::max();  // since a step was cut off
-    Duration last_ = margin;
-    Duration before_ = RetryPolicy::shortest_first_try;
+    Duration last_ = times::step_margin;
+    Duration before_ = times::shortest_first_try;
     TimePoint noted_at_ = TimePoint::min();
 };
 
