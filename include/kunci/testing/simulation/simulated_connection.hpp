@@ -16,6 +16,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <memory>
 #include <optional>
 #include <stop_token>
@@ -80,7 +81,7 @@ class SimulatedConnection::Calls final : detail::Network::Inbox {
     Calls(const Calls&) = delete;
     Calls& operator=(const Calls&) = delete;
     ~Calls() {
-        for (const InFlight& each : in_flight_) each.message->inbox = nullptr;
+        for (const auto& [deadline, message] : in_flight_) message->inbox = nullptr;
     }
 
     /// Sends `command` without waiting. `next` returns its outcome under `tag`.
@@ -88,7 +89,7 @@ class SimulatedConnection::Calls final : detail::Network::Inbox {
                 std::uint64_t tag) {
         threads_ = connection.threads_;
         clock_ = connection.clock_;
-        in_flight_.push_back({connection.network_->send(*connection.link_, command, tag, *this), deadline});
+        in_flight_.emplace(deadline, connection.network_->send(*connection.link_, command, tag, *this));
     }
 
     /// Returns the next outcome, waiting for it until `until`. Returns `std::nullopt` if none has arrived by
@@ -97,16 +98,15 @@ class SimulatedConnection::Calls final : detail::Network::Inbox {
         while (true) {
             if (!ended_.empty()) return detail::take_first(ended_);
             if (in_flight_.empty()) return std::nullopt;
-            const auto earliest = std::ranges::min_element(in_flight_, {}, &InFlight::deadline);
+            const Deadline earliest = in_flight_.begin()->first;
             const TimePoint now = clock_->now();
-            if (now >= earliest->deadline)
-                return give_up(earliest, Fault::maybe_executed("simulated: no answer in time"));
+            if (now >= earliest) return give_up_first(Fault::maybe_executed("simulated: no answer in time"));
             if (std::exchange(woken_, false) || now >= until) {
                 threads_->note_spin();
                 return std::nullopt;
             }
             sleeper_ = &threads_->calling_task();
-            threads_->sleep_until(clock_->true_time(std::min(until, earliest->deadline)));
+            threads_->sleep_until(clock_->true_time(std::min(until, earliest)));
             sleeper_ = nullptr;
         }
     }
@@ -126,32 +126,33 @@ class SimulatedConnection::Calls final : detail::Network::Inbox {
     /// Gives up the command in flight. REQUIRES: there is exactly one.
     [[nodiscard]] Completion cancel() {
         KUNCI_ASSERT(in_flight_.size() == 1);
-        return give_up(in_flight_.begin(), Fault::maybe_executed("simulated: cancelled", Errc::cancelled));
+        return give_up_first(Fault::maybe_executed("simulated: cancelled", Errc::cancelled));
     }
 
     /// Returns the last command that timed out, or null if none has.
     [[nodiscard]] const detail::Network::Message* given_up() const { return given_up_.get(); }
 
   private:
-    struct InFlight {
-        detail::Network::Sent message;
-        Deadline deadline;
-    };
-
     void take(Completion completion) override {
-        std::erase_if(in_flight_, [&](const InFlight& each) { return each.message->inbox == nullptr; });
+        drop_ended();
         ended_.push_back(std::move(completion));
         if (sleeper_ != nullptr) threads_->wake(*sleeper_);
     }
 
-    [[nodiscard]] Completion give_up(std::vector<InFlight>::iterator late, Fault why) {
-        given_up_ = std::move(late->message);
+    [[nodiscard]] Completion give_up_first(Fault why) {
+        given_up_ = in_flight_.begin()->second;
         given_up_->inbox = nullptr;
-        in_flight_.erase(late);
+        drop_ended();
         return {given_up_->tag, std::move(why)};
     }
 
-    std::vector<InFlight> in_flight_;
+    /// Only from the front, because a backlog has thousands of commands in flight.
+    void drop_ended() {
+        while (!in_flight_.empty() && in_flight_.begin()->second->inbox == nullptr)
+            in_flight_.erase(in_flight_.begin());
+    }
+
+    std::multimap<Deadline, detail::Network::Sent> in_flight_;  // Invariant: the first has not ended.
     std::deque<Completion> ended_;
     detail::Network::Sent given_up_;
     detail::Threads* threads_ = nullptr;
