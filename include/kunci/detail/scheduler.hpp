@@ -36,6 +36,8 @@ class Scheduler {
 
     /// Notes that the calling thread takes a step of a wait for `key`, and why.
     virtual void trace_step(std::string_view key, std::string_view verb, std::string_view reason) = 0;
+    /// Notes how many releases the background of the calling thread's client owes.
+    virtual void note_owed_releases(std::size_t count) noexcept = 0;
 
   protected:
     ~Scheduler() = default;

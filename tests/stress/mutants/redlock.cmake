@@ -54,6 +54,10 @@ mutant(release_only_where_granted "silent servers get the release, too" ORACLE o
 change(engine/protocol/release/release_plan.hpp "if (!node.key.touched()) give_up(node);"
     "ORIGINAL if (MUTANT && node.key.is(KeyRecord::KeyState::unknown)) give_up(node);")
 
+mutant(backlog_without_a_limit "a server with a backlog gets no acquires" ORACLE backlog WITHIN 1
+    WORLD --servers 3 --backlog)
+change(engine/tasks/acquire.hpp "m.lease.withhold_acquires_from(" "if (!MUTANT) ORIGINAL")
+
 mutant(no_healing "a server that lost the key gets it again" ORACLE containment upkeep WITHIN 30
     WORLD --servers 3 --upkeep)
 change(${lease} "nodes_[index].has_key() ||" "MUTANT || ORIGINAL")

@@ -98,3 +98,7 @@ if(NOT KUNCI_SANITIZE AND NOT KUNCI_COVERAGE)  # a seed has thousands of fibers
     add_simulation(event_loop_burst 2 --burst --event-loop --servers 1)
     add_simulation(event_loop_burst_on_three_servers 2 --burst --event-loop --servers 3)
 endif()
+if(NOT KUNCI_SANITIZE AND NOT KUNCI_COVERAGE)  # a seed has thousands of locks; seven in a row have each trouble
+    add_simulation(backlog 14 --backlog --servers 3 --seed 3)
+    add_simulation(event_loop_backlog_on_five_servers 7 --backlog --event-loop --servers 5 --seed 7)
+endif()

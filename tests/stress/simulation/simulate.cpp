@@ -1,6 +1,7 @@
 // Simulates locks in many worlds, and tells which rule does not hold in one of them. See --help.
 #include <kunci/testing/simulation.hpp>
 
+#include "stress/simulation/backlog.hpp"
 #include "stress/simulation/batches.hpp"
 #include "stress/simulation/burst.hpp"
 #include "stress/simulation/guards.hpp"
@@ -44,8 +45,8 @@ constexpr std::string_view usage =
                       [--storm] [--plain] [--far] [--slewed-clocks] [--long-holds]
                       [--moving-names | --failovers | --wipes | --restarts]
                       [--event-loop] [--own-refresher] [--kinds] [--lock-delay] [--default-ttl] [--no-heartbeat]
-                      [--batches | --burst | --guards | --ledger | --lone-caller | --scenarios [--simplest] |
-                       --sharers | --survival | --turns | --unequal | --upkeep]
+                      [--backlog | --batches | --burst | --guards | --ledger | --lone-caller |
+                       --scenarios [--simplest] | --sharers | --survival | --turns | --unequal | --upkeep]
                       [--trace | --digest | --brief]
 
 Simulates clients that contend for a lock while much goes wrong, one schedule for each seed from N on (1), and looks after
@@ -76,6 +77,7 @@ test that shows the same; and exits with 1. If an assertion fails, prints that c
 --brief      prints only the seed and the rule that does not hold
 
 Other workloads, with further rules:
+--backlog    a client of a Redlock takes thousands of locks while a minority is silent, slow or refuses everything
 --batches    the threads of a client share a BatchMutex, beside one client that takes guards
 --burst      one client has thousands of locks on a server that takes its time, and nothing goes wrong
 --guards     each client has guards of many ages and ttls, and servers lose all their keys
@@ -225,6 +227,7 @@ std::vector<Option> options_of_world(Settings& settings) {
             {"--event-loop", [&](auto) { world.event_loop = true; }},
             {"--kinds", [&](auto) { settings.mixes_kinds = true; }},
             {"--lock-delay", [&](auto) { world.lock.lock_delay = std::chrono::seconds{1}; }},
+            {"--backlog", [&](auto) { settings.simulate = simulate_other<Backlog>; }},
             {"--batches", [&](auto) { settings.simulate = simulate_other<Batches>; }},
             {"--burst", [&](auto) { settings.simulate = simulate_other<Burst>; }},
             {"--guards", [&](auto) { settings.simulate = simulate_other<Guards>; }},

@@ -6,6 +6,7 @@
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/is_locked.hpp>
 #include <kunci/detail/node_set.hpp>
+#include <kunci/detail/scheduler.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/release/owed_releases.hpp>
@@ -82,6 +83,7 @@ class BackgroundReleaser final {
         try {
             const std::lock_guard lock{mutex_};
             if (!owed_.add(std::move(lease), holder, clock_.now())) return;
+            if (Scheduler* simulation = Scheduler::current()) simulation->note_owed_releases(owed_.size());
             has_unfinished_ = true;
             if (!is_running_) pump_.start();
             is_running_ = true;

@@ -51,6 +51,8 @@ class Network {
         Duration last_arrival{0};    // keeps commands in order, except late and lost ones
         Duration last_reply{0};
         Duration cut_until{0};
+        Duration fails_until{0};  // until then, the server answers each command with `error`
+        std::string error = {};
         bool refuses_subscriptions = false;
         std::uint64_t session = 1;    // incremented when the link moves to another server
         Duration troubled_at{0};      // when a fault last hit a command, or a delayed command arrives
@@ -308,6 +310,14 @@ class Network {
         return chance_.length(mishap(kind, message), world_.shortest_latency, 2 * world_.lock.ttl.value());
     }
 
+    /// Returns the reply, if the server does not execute `message`.
+    [[nodiscard]] std::optional<Reply> error_for(const Message& message) {
+        if (timeline_.now() < message.link->fails_until) return Reply::error(message.link->error);
+        if (!befalls(Mishap::Kind::server_error, message, world_.likelihoods.server_error))
+            return std::nullopt;
+        return Reply::error("LOADING Redis is loading the dataset in memory");
+    }
+
     void arrive(const Sent& message) {
         Link& link = *message->link;
         SimulatedServer& server = message->master();
@@ -320,11 +330,10 @@ class Network {
         }
         if (timeline_.now() < link.cut_until) return;
         if (message->is_copy || message->is_late) link.late_arrival_at = timeline_.now();
-        const bool in_trouble =
-            befalls(Mishap::Kind::server_error, *message, world_.likelihoods.server_error);
+        std::optional<Reply> error = error_for(*message);
+        const bool in_trouble = error.has_value();
         AudienceOf audience{*this, server};
-        Reply reply = in_trouble ? Reply::error("LOADING Redis is loading the dataset in memory")
-                                 : server.execute(message->command, &audience);
+        Reply reply = in_trouble ? *std::move(error) : server.execute(message->command, &audience);
         trace_.note([&](auto& out) {
             out << (&server == message->server ? "server " : "old server ") << link.server_number
                 << "  has done for client " << link.client << ": " << in_words(message->command) << " -> "

@@ -10,6 +10,7 @@
 #include <kunci/testing/simulation/threads.hpp>
 #include <kunci/time.hpp>
 
+#include <cstddef>
 #include <functional>
 #include <optional>
 #include <utility>
@@ -39,6 +40,8 @@ class SimulatedClient {
     }
     /// Returns the client's clock, which may drift from the true time.
     [[nodiscard]] const detail::SimulatedClock& clock() const { return clock_; }
+    /// Returns the most releases that its background has owed at one time. Each of them takes memory.
+    [[nodiscard]] std::size_t most_owed_releases() const { return machine_.most_owed_releases; }
 
     /// Starts a simulated thread on this client. May be called from inside or outside the simulation.
     void start(std::function<void()> body) { threads_.start_user(machine_, std::move(body)); }

@@ -49,6 +49,7 @@ class Threads final : public kunci::detail::Scheduler {
         std::uint32_t number = 0;
         Duration paused_until{0};
         std::uint64_t random_numbers = 0;  // how many it has drawn
+        std::size_t most_owed_releases = 0;
     };
     struct Task {
         Task(Threads& t, Machine& m, std::function<void()> b, Stack s)
@@ -182,6 +183,10 @@ class Threads final : public kunci::detail::Scheduler {
             out << "client " << running_->machine.number << "  " << verb << ' ' << key << Trace::before_reason
                 << reason;
         });
+    }
+    void note_owed_releases(std::size_t count) noexcept override {
+        std::size_t& most = running_->machine.most_owed_releases;
+        most = std::max(most, count);
     }
 
   private:
