@@ -4,7 +4,6 @@
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/times.hpp>
 #include <kunci/engine/scripts/fencing_scripts.hpp>
