@@ -2,6 +2,7 @@
 
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/token_kind.hpp>
+#include <kunci/detail/utf8.hpp>
 
 #include <array>
 #include <concepts>
@@ -48,7 +49,7 @@ class LockLabel {
             return label;
         }
         constexpr std::string_view ellipsis = "...";
-        label.append_blanking({text.data(), start_of_character(text, max_size - ellipsis.size())});
+        label.append_blanking(detail::cut_between_characters(text, max_size - ellipsis.size()));
         label.append_blanking(ellipsis);
         return label;
     }
@@ -62,17 +63,6 @@ class LockLabel {
   private:
     [[noreturn]] static void refuse() {
         throw std::invalid_argument("kunci: label must have at most 200 bytes, and no control characters");
-    }
-
-    /// Returns where the UTF-8 character begins that has the byte at `index`. In other text, it may return `index`.
-    [[nodiscard]] static constexpr std::size_t start_of_character(std::string_view text,
-                                                                  std::size_t index) noexcept {
-        constexpr std::size_t most_continuation_bytes = 3;
-        for (std::size_t back = 0; back <= most_continuation_bytes; ++back) {
-            const bool continues = (static_cast<unsigned char>(text[index - back]) & 0xC0U) == 0x80U;
-            if (!continues) return index - back;
-        }
-        return index;
     }
 
     constexpr void append_blanking(std::string_view text) noexcept {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/connection/long_errors.hpp>
 #include <kunci/detail/immortal.hpp>
 
 #include <cstdint>
@@ -25,8 +26,10 @@ class Reply {
     /// Creates a bulk string reply.
     [[nodiscard]] static Reply string(std::string bytes) { return {Kind::string, std::move(bytes)}; }
     /// Creates an error reply. `text` is the server's line without the leading minus sign, such as "NOSCRIPT
-    /// No matching script."
-    [[nodiscard]] static Reply error(std::string text) { return {Kind::error, std::move(text)}; }
+    /// No matching script." A text of more than 8 KiB is cut, and then says so at its end.
+    [[nodiscard]] static Reply error(std::string text) {
+        return {Kind::error, text.size() > detail::longest_error ? detail::cut_error(text) : std::move(text)};
+    }
     /// Creates an integer reply.
     [[nodiscard]] static Reply integer(std::int64_t value) { return {Kind::integer, value}; }
     /// Creates an array reply.

@@ -1,10 +1,13 @@
 #pragma once
 
+#include <kunci/connection/long_errors.hpp>
 #include <kunci/errc.hpp>
 
 #include <algorithm>
 #include <array>
+#include <cstddef>
 #include <optional>
+#include <string>
 #include <string_view>
 
 namespace kunci {
@@ -67,5 +70,26 @@ inline constexpr std::array not_executed_errors{
     if (rule == detail::not_executed_errors.end()) return std::nullopt;
     return rule->code;
 }
+
+namespace detail {
+
+/// Returns a message that quotes a server's error, with `mask` in the place of `secret`. If the error was cut within
+/// the secret, that part is left out.
+[[nodiscard]] inline std::string without_secret(std::string_view message, std::string_view secret,
+                                                std::string_view mask) {
+    std::string text{without_arguments(message)};
+    if (secret.empty()) return text;
+    for (std::size_t at = 0; (at = text.find(secret, at)) != std::string::npos; at += mask.size())
+        text.replace(at, secret.size(), mask);
+    // The whole secrets come first, since the end of one may look like the beginning of another.
+    const std::size_t cut = text.rfind(mark_of_cut_error);
+    if (cut == std::string::npos) return text;
+    std::string_view part = secret.substr(0, cut);
+    while (!std::string_view{text}.substr(0, cut).ends_with(part)) part.remove_suffix(1);
+    text.erase(cut - part.size(), part.size());
+    return text;
+}
+
+}  // namespace detail
 
 }  // namespace kunci

@@ -92,4 +92,8 @@ TEST(LogLine, is_one_line_that_a_pipe_takes_whole) {
     EXPECT_LE(line_of(std::string(100'000, '\n'), {.omitted = SIZE_MAX, .begins_pause = true}).size(), 4096U);
 }
 
+TEST(LogLine, is_cut_between_two_characters) {
+    EXPECT_EQ(line_of(std::string(899, 'x') + "\xE2\x82\xAC"), std::string(899, 'x') + "...\n");
+}
+
 }  // namespace kunci::detail::protocol::log_lines_test

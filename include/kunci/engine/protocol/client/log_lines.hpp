@@ -2,6 +2,7 @@
 
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/printable.hpp>
+#include <kunci/detail/utf8.hpp>
 #include <kunci/engine/protocol/acquire/wait/wait_report.hpp>
 #include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
@@ -122,7 +123,8 @@ class OutageOfWait {
 [[nodiscard]] inline std::string line_of(std::string_view words, LineThrottle::Pass pass = {}) {
     constexpr std::size_t longest =
         900;  // so that the line stays within PIPE_BUF of Linux, even if all is escaped
-    std::string line = escaped(words.substr(0, longest)) + (words.size() > longest ? "..." : "");
+    std::string line =
+        escaped(cut_between_characters(words, longest)) + (words.size() > longest ? "..." : "");
     if (pass.omitted != 0) line += " (and " + std::to_string(pass.omitted) + " more like this)";
     if (pass.begins_pause) {
         line += " (further ones of this burst are only counted)";

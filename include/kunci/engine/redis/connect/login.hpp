@@ -135,10 +135,13 @@ class Login {
     /// The fault for an error with which the server refused the connection.
     [[nodiscard]] Fault refusal(std::string_view step, const std::string& text,
                                 const std::string& where) const {
+        // Servers and proxies that do not know AUTH quote its arguments, maybe in their first word.
+        const std::string shown = without_secret(text, password_, "***");
+        const std::string& words = not_executed_error(server_error_word(text)) ? text : shown;
         return Fault::not_sent(
             classify_refusal(step, text),
-            where + std::string{step} + ": " + without_full_stop(redact(text)) + advice(step, text),
-            text.substr(0, text.find(' ')));
+            where + std::string{step} + ": " + without_full_stop(shown) + advice(step, text),
+            words.substr(0, words.find(' ')));
     }
 
   private:
@@ -205,17 +208,6 @@ class Login {
         return " (if the user is only a placeholder, as from Heroku or Dokku, write the URL without the "
                "user: "
                "...://:PASSWORD@...)";
-    }
-
-    /// Removes the password from an error text. Servers and proxies that do not know AUTH quote its
-    /// arguments.
-    [[nodiscard]] std::string redact(std::string text) const {
-        text.resize(without_arguments(text).size());
-        if (password_.empty()) return text;
-        for (std::size_t at = 0; (at = text.find(password_, at)) != std::string::npos; at += 3) {
-            text.replace(at, password_.size(), "***");
-        }
-        return text;
     }
 
     std::string password_;
