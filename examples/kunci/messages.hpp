@@ -23,7 +23,6 @@ namespace kunci::command {
 /// that begin with '-', or the others.
 [[nodiscard]] inline bool ends_with_name(std::string_view text, std::string_view names, bool is_flag) {
     constexpr std::size_t longest_name = 16;
-    text = text.substr(0, text.find_last_not_of(" \t\r\n'\"") + 1);
     for (std::size_t size = 1; size <= std::min(text.size(), longest_name); ++size) {
         const std::string_view end = text.substr(text.size() - size);
         if (end.starts_with('-') == is_flag && detail::is_among(end, names)) return true;
@@ -36,10 +35,12 @@ namespace kunci::command {
     // A string with one of the further names is refused, but is in the list of processes until then.
     const std::string names = std::string{detail::names_of_password} + "pwd token ";
     const std::size_t cli = text.find("-cli");
+    std::string_view before;  // without the blanks and quotes at its end
     for (std::size_t at = 0; at < text.size(); ++at) {
         const bool ends_flag = at > cli && std::isspace(static_cast<unsigned char>(text[at])) != 0;
         const bool ends_name = ends_flag || text[at] == '=' || text[at] == '[';
-        if (ends_name && ends_with_name(text.substr(0, at), names, ends_flag)) return at + 1;
+        if (ends_name && ends_with_name(before, names, ends_flag)) return at + 1;
+        if (!detail::has_any_of(text.substr(at, 1), " \t\r\n'\"")) before = text.substr(0, at + 1);
     }
     return text.size();
 }

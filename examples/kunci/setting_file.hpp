@@ -1,10 +1,8 @@
 #pragma once
 
-#include "url_text.hpp"
+#include <kunci/detail/os/read_file.hpp>
 
-#include <errno.h>
-#include <fcntl.h>
-#include <unistd.h>
+#include "url_text.hpp"
 
 #include <cstddef>
 #include <stdexcept>
@@ -26,18 +24,12 @@ struct SettingFile {
 
     /// Returns the text of the file, or throws `std::invalid_argument`. `content` is for messages: "a password".
     [[nodiscard]] std::string read(const std::string& content, int flags = 0) const {
-        constexpr std::size_t too_long = 65536;  // an access token has a few thousand bytes
-        std::string bytes(too_long, '\0');
-        std::size_t size = 0;
-        const int file = ::open(path.c_str(), flags | O_RDONLY | O_CLOEXEC | O_NOCTTY);
-        ssize_t got = file < 0 ? -1 : 0;
-        while (file >= 0 && size < too_long && (got = ::read(file, &bytes[size], too_long - size)) > 0)
-            size += static_cast<std::size_t>(got);
-        const int error = errno;
-        if (file >= 0) ::close(file);
-        if (got < 0) refuse("cannot be read: " + std::generic_category().message(error) + advice_on_path());
-        if (size == too_long) refuse("is too long for " + content);
-        bytes.resize(size);
+        constexpr std::size_t most = 65536;  // an access token has a few thousand bytes
+        std::error_code error;
+        std::string bytes = detail::os::read_file(path, most, flags, error);
+        if (error == std::errc::file_too_large)
+            refuse("is too long for " + content + ": it has more than 64 KiB");
+        if (error) refuse("cannot be read: " + error.message() + advice_on_path());
         if (bytes.find('\0') != std::string::npos) refuse("has a NUL byte; save it as UTF-8");
         return bytes;
     }

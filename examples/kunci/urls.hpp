@@ -4,6 +4,7 @@
 
 #include <kunci/url/redis_url.hpp>
 #include <kunci/url/url_list.hpp>
+#include <kunci/url/url_text.hpp>
 
 #include "environment.hpp"
 #include "messages.hpp"
@@ -20,6 +21,7 @@ namespace kunci::command {
 [[nodiscard]] inline std::vector<std::string> urls_in(const std::vector<std::string>& values) {
     std::vector<std::string> urls;
     for (const std::string& value : values) {
+        detail::reject_long_url(value, "--redis");
         try {
             static_cast<void>(parse_redis_url(value));
             urls.push_back(value);
@@ -50,7 +52,9 @@ namespace kunci::command {
 /// Throws `std::invalid_argument` if they differ, because machines that lock on different servers all run the job.
 /// Both may be set, because a script may fill the variable from the file.
 [[nodiscard]] inline std::vector<std::string> urls_of_environment() {
-    std::vector<std::string> urls = split_redis_urls(variable("KUNCI_REDIS_URL"));
+    const std::string text = variable("KUNCI_REDIS_URL");
+    detail::reject_long_url(text, "KUNCI_REDIS_URL");
+    std::vector<std::string> urls = split_redis_urls(text);
     const SettingFile file{variable("KUNCI_REDIS_URL_FILE"), "KUNCI_REDIS_URL_FILE"};
     if (file.path.empty()) return urls;
     std::vector<std::string> saved = urls_in_file(file);

@@ -25,7 +25,7 @@ struct RedisCredentials {
 /// The constructor reads the TLS files. They are read again for each new connection, so a renewed certificate
 /// takes effect without a restart. If they cannot be read then, the previous contents are used. A PEM file
 /// may have any line endings, byte order marks, indentation, and text around its certificates. It may be
-/// UTF-16.
+/// UTF-16. A file of more than 16 MiB is refused.
 ///
 /// Two notes for programs that also use OpenSSL themselves:
 /// - kunci clears the OpenSSL error queue of the calling thread.

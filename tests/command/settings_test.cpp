@@ -136,7 +136,8 @@ TEST_F(Password, in_a_file_that_cannot_be_one_is_refused_with_the_cause) {
     for (const char* before : {"worker\n", "\nworker\n \n", "# a comment\n"})
         expect_refusal(file_with(before + password), "has several lines; leave only the password");
     expect_refusal(file_with({"\xFF\xFEo\0p\0", 6}), "has a NUL byte; save it as UTF-8");
-    expect_refusal(file_with(std::string(100'000, 'a')), "is too long for a password");
+    for (const std::string& file : {file_with(std::string(65'537, 'a')), std::string{"/dev/zero"}})
+        expect_refusal(file, "is too long for a password: it has more than 64 KiB");
     EXPECT_EQ(fire({"KUNCI_REDIS_PASSWORD=sesame", "KUNCI_REDIS_PASSWORD_FILE=" + file_with(password)}).err,
               "kunci: set KUNCI_REDIS_PASSWORD or KUNCI_REDIS_PASSWORD_FILE, not both\n");
 }
@@ -241,7 +242,8 @@ TEST_F(UrlFile, that_cannot_be_one_is_refused_with_the_cause) {
     for (const char* text : {"", " \r\n", "# redis://:sesame@old\n"})
         expect_why(file_with(text), "has no URL");
     expect_why(file_with({"\xFF\xFEr\0e\0", 6}), "has a NUL byte; save it as UTF-8");
-    expect_why(file_with(secret_url + std::string(100'000, '\n')), "is too long for a list of URLs");
+    expect_why(file_with(secret_url + std::string(100'000, '\n')),
+               "is too long for a list of URLs: it has more than 64 KiB");
     expect_refusal(
         {}, {"--url-file", file_with("sesame\n")},
         "in the file of --url-file, the Redis URL has no scheme; expected redis://host[:port][/db], "
@@ -250,6 +252,13 @@ TEST_F(UrlFile, that_cannot_be_one_is_refused_with_the_cause) {
         {}, {"--url-file", file_with(dead_url + '\n' + secret_url + "x\n" + dead_url)},
         "in the file of --url-file, the Redis URL has a bad port; expected a number from 1 to 65535 "
         "(URL 2 of 3)");
+}
+
+TEST_F(UrlFile, has_the_same_limit_as_the_variable_and_the_option) {
+    const std::string longest = secret_url + std::string(65'536 - secret_url.size(), '\n');
+    EXPECT_EQ(fire({}, {"--url-file", file_with(longest)}).out, "ran\n");
+    expect_refusal({"KUNCI_REDIS_URL=" + longest + '\n'}, {}, "KUNCI_REDIS_URL has more than 64 KiB");
+    expect_refusal({}, {"--redis", longest + '\n'}, "--redis has more than 64 KiB");
 }
 
 /// Runs `kunci` with no variable for the server but those of `variables`.

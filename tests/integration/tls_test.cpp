@@ -278,6 +278,9 @@ TEST_F(Tls, refuses_files_that_cannot_be_used_and_says_why) {
         {{.tls_ca_file = file(".")}, "cannot be used: Is a directory"},
         {{.tls_ca_file = file("empty.crt")}, "it contains no certificate in PEM format"},
         {{.tls_ca_file = file("damaged.crt")}, "tls_ca_file '"},
+        {{.tls_ca_file = "/dev/zero"}, "tls_ca_file '/dev/zero' cannot be used: it has more than 16 MiB"},
+        {{.tls_cert_file = "/dev/zero"}, "tls_cert_file '/dev/zero' cannot be used: it has more than 16 MiB"},
+        {{.tls_key_file = "/dev/zero"}, "tls_key_file '/dev/zero' cannot be used: it has more than 16 MiB"},
         {{.tls_ca_directory = file("none")}, "tls_ca_directory '"},
         {{.tls_cert_file = certificate}, "tls_cert_file and tls_key_file need each other"},
         {{.tls_cert_file = certificate, .tls_key_file = file("server.key")}, "tls_key_file '"},
@@ -296,6 +299,20 @@ TEST_F(Tls, refuses_files_that_cannot_be_used_and_says_why) {
     for (const auto& [options, complaint] : useless) {
         EXPECT_TRUE(contains(refusal(url(), options), complaint)) << refusal(url(), options);
     }
+}
+
+TEST_F(Tls, finds_its_authority_at_the_end_of_a_large_bundle_without_line_ends_between_its_files) {
+    const auto pem_of = [this](const std::string& name) {
+        std::string pem;
+        std::getline(std::ifstream{file(name)}, pem, '\0');
+        return pem.substr(0, pem.find_last_not_of('\n') + 1);
+    };
+    const std::string stranger = pem_of("stranger.crt");
+    std::ofstream{file("bundle.crt")} << std::string(1'000'000, '#') << '\n'
+                                      << stranger << stranger << pem_of("authority.crt");
+    const RedisServer server{showing("server")};
+    HiredisConnection connection{url(), trusting("bundle")};
+    EXPECT_EQ(text(run(connection, {"PING"})), "PONG");
 }
 
 TEST_F(Tls, uses_renewed_certificates_without_a_restart) {

@@ -12,6 +12,7 @@ kunci/adapters/admin/impl/own_keys.hpp
 kunci/adapters/admin/impl/readings.hpp
 kunci/adapters/admin/impl/servers.hpp
 kunci/detail/companion_key.hpp
+kunci/detail/os/read_file.hpp
 kunci/detail/printable.hpp
 kunci/detail/process_label.hpp
 kunci/detail/random_bytes.hpp

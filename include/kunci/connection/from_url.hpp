@@ -1,6 +1,8 @@
 #pragma once
 
 #include <concepts>
+#include <cstddef>
+#include <stdexcept>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -42,8 +44,15 @@ struct OptionsOf<C> {
 template <typename Options, typename C>
 concept OptionsFor = std::same_as<Options, typename OptionsOf<C>::Type>;
 
+/// A Redlock takes far fewer, but it counts only once it has a connection for each. With TLS, each loads certificates.
+inline void reject_long_url_list(std::size_t urls) {
+    constexpr std::size_t most = 256;
+    if (urls > most) throw std::invalid_argument("kunci: the list has more than 256 Redis URLs");
+}
+
 template <typename C, typename Options>
 [[nodiscard]] std::vector<C> connections_to(const std::vector<std::string>& urls, const Options& options) {
+    reject_long_url_list(urls.size());
     std::vector<C> connections;
     connections.reserve(urls.size());
     for (const std::string& url : urls) connections.emplace_back(url, options);

@@ -393,8 +393,8 @@ class RedisUrlParser {
 /// The hosts of a cluster URL are nodes that can be asked for the others: at most 16, masters or replicas. A
 /// cluster has a db other than 0 only from Valkey 9 on, with `cluster-databases`.
 ///
-/// Throws `std::invalid_argument` for an invalid URL. The message says which part is wrong and what was
-/// expected. It never contains the password.
+/// Throws `std::invalid_argument` for an invalid URL, and for a text of more than 64 KiB. The message says which part
+/// is wrong and what was expected. It never contains the password.
 [[nodiscard]] inline RedisUrl parse_redis_url(std::string_view url) {
     return detail::parse_connection_string(detail::without_variable_name(detail::url_text_in(url)));
 }

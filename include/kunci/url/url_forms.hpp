@@ -75,17 +75,17 @@ struct UrlPieces {
 /// another mistake. REQUIRES: `text` has been refused; in a valid one, these characters may be a password.
 [[gnu::cold]] inline void reject_address_as_port(std::string_view text) {
     constexpr std::string_view scheme = "tcp://";
-    for (std::size_t at = 0; (at = text.find(scheme, at)) != std::string_view::npos; at += scheme.size()) {
+    for (std::size_t at = 0; (at = text.find(scheme, at)) != std::string_view::npos;) {
         const std::string_view before = text.substr(0, at);
+        at += scheme.size();
         const bool follows_flag = before.substr(0, before.find_last_not_of(" \t\"'") + 1).ends_with(" -p");
-        const bool is_port = before.ends_with(':') || before.ends_with("port=") || follows_flag;
-        std::string_view rest = text.substr(at);
-        const bool is_in_login = has_text(take_field(rest, " \t\r\n,;?"), "@");
-        if (is_port && !is_in_login)
+        if (!before.ends_with(':') && !before.ends_with("port=") && !follows_flag) continue;
+        // Only an '@' in the same word shows that it is part of a login. So is all up to there.
+        at = text.find_first_of("@ \t\r\n,;?", at);
+        if (at == std::string_view::npos || text[at] != '@')
             refuse_url(
                 "has tcp://... in the place of a port; Kubernetes sets a variable such as REDIS_PORT to "
-                "that, so "
-                "use REDIS_SERVICE_PORT, or write the number");
+                "that, so use REDIS_SERVICE_PORT, or write the number");
     }
 }
 
@@ -325,6 +325,7 @@ struct UrlPieces {
 
 /// Returns `saved` without its comments. Throws `std::invalid_argument` if it cannot be read as text with URLs.
 [[nodiscard, gnu::cold]] inline std::string url_text_in(std::string_view saved) {
+    reject_long_url(saved);
     if (saved.find('\0') != std::string_view::npos)
         refuse_url("contains a NUL byte; save it as UTF-8, not UTF-16");
     for (std::string_view rest = saved; !rest.empty();) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/connection/from_url.hpp>
 #include <kunci/detail/saved_text.hpp>
 #include <kunci/url/redis_url.hpp>
 #include <kunci/url/url_forms.hpp>
@@ -19,14 +20,12 @@ namespace detail {
 /// Returns the size of the first word of `text`. A comma ends it only before a blank or another URL, because
 /// passwords and lists of hosts have commas too.
 [[nodiscard, gnu::cold]] inline std::size_t size_of_first_url(std::string_view text) {
-    const auto size = static_cast<std::size_t>(std::ranges::find_if(text, is_blank) - text.begin());
-    const std::string_view word = text.substr(0, size);
-    const std::size_t first = word.find("://");
-    const std::size_t second = first == std::string_view::npos ? first : word.find("://", first + 1);
-    if (second != std::string_view::npos) {
-        if (const std::size_t comma = word.rfind(',', second); comma != std::string_view::npos) return comma;
+    std::size_t size = 0;
+    for (int schemes = 0; size < text.size() && !is_blank(text[size]); ++size) {
+        if (!text.substr(size).starts_with("://") || ++schemes != 2) continue;
+        if (const std::size_t comma = text.rfind(',', size); comma != std::string_view::npos) return comma;
     }
-    return word.ends_with(',') ? size - 1 : size;
+    return text.substr(0, size).ends_with(',') ? size - 1 : size;
 }
 
 [[nodiscard, gnu::cold]] inline std::vector<std::string> words_of_url_list(std::string_view text) {
@@ -86,10 +85,12 @@ inline void reject_pieces(const std::vector<std::string>& words) {
 /// are several URLs, each needs its scheme. A connection string in Azure's form needs a port and a line of its own,
 /// and a `redis-cli` command line must be alone. Of a single line `NAME="..."`, the value counts.
 ///
-/// Throws `std::invalid_argument` if `parse_redis_url()` does. The message says which URL it is about.
+/// Throws `std::invalid_argument` if `parse_redis_url()` does. The message says which URL it is about. It also
+/// throws for a text of more than 64 KiB, or with more than 256 URLs.
 [[nodiscard]] inline std::vector<std::string> split_redis_urls(std::string_view text) {
     const std::string list = detail::url_text_in(text);
     std::vector<std::string> urls = detail::entries_of_url_list(detail::without_variable_name(list));
+    detail::reject_long_url_list(urls.size());
     for (std::size_t i = 0; i < urls.size(); ++i) {
         try {
             static_cast<void>(detail::parse_connection_string(detail::url_text_in(urls[i])));

@@ -19,6 +19,12 @@ namespace kunci::detail {
     throw std::invalid_argument("kunci: the Redis URL " + why);
 }
 
+/// Throws `std::invalid_argument` if `text` is too long for a URL or a list of them. `name` is for the message.
+[[gnu::cold]] inline void reject_long_url(std::string_view text, const std::string& name = "the Redis URL") {
+    constexpr std::size_t longest = 65536;  // an access token, as its password, has a few thousand bytes
+    if (text.size() > longest) throw std::invalid_argument("kunci: " + name + " has more than 64 KiB");
+}
+
 inline constexpr std::string_view server_form = "redis://host[:port][/db]";
 inline constexpr std::string_view sentinel_form =
     "redis+sentinel://[user[:password]@]host[:port][,host...]/master-name[/db]";

@@ -1,3 +1,4 @@
+#include <kunci/connection/from_url.hpp>
 #include <kunci/url/url_list.hpp>
 
 #include "support/thrown_by.hpp"
@@ -6,6 +7,7 @@
 
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace {
@@ -30,6 +32,28 @@ TEST(UrlList, is_read_however_it_was_saved) {
          }) {
         EXPECT_EQ(split_redis_urls(text), (Urls{"redis://a", "redis://b", "redis://c"})) << text;
     }
+}
+
+TEST(UrlList, and_a_single_url_may_have_64_kib) {
+    const std::string longest = "redis://:" + std::string(65'536 - 11, 'p') + "@h";
+    EXPECT_EQ(split_redis_urls(longest).size(), 1U);
+    const std::string refusal = "kunci: the Redis URL has more than 64 KiB";
+    EXPECT_EQ(refusal_of_list(longest + 'h'), refusal);
+    EXPECT_EQ(
+        kunci::test::words_of_refusal([&] { static_cast<void>(kunci::parse_redis_url(longest + 'h')); }),
+        refusal);
+}
+
+TEST(UrlList, may_have_256_urls_in_a_text_or_a_vector) {
+    std::string text;
+    for (int i = 0; i < 256; ++i) text += "redis://h,";
+    EXPECT_EQ(split_redis_urls(text).size(), 256U);
+    const std::string refusal = "kunci: the list has more than 256 Redis URLs";
+    EXPECT_EQ(refusal_of_list(text + "redis://h"), refusal);
+    using Connection = std::pair<std::string, int>;
+    EXPECT_EQ(kunci::test::words_of_refusal(
+                  [] { static_cast<void>(kunci::detail::connections_to<Connection>(Urls(257), 0)); }),
+              refusal);
 }
 
 TEST(UrlList, is_empty_without_a_url) {

@@ -1,19 +1,13 @@
 #pragma once
 
-#include <kunci/detail/os/descriptor.hpp>
-#include <kunci/engine/redis/net/socket.hpp>
+#include <kunci/detail/os/read_file.hpp>
 #include <kunci/hiredis_options.hpp>
 
-#include <errno.h>
-#include <fcntl.h>
-#include <unistd.h>
-
-#include <algorithm>
-#include <array>
 #include <cstddef>
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <system_error>
 
 namespace kunci::detail::redis {
 
@@ -31,18 +25,19 @@ namespace kunci::detail::redis {
 /// Normalises a PEM file for OpenSSL, however it was saved, pasted or concatenated. OpenSSL silently skips a
 /// certificate if anything precedes "-----BEGIN" on its line. A certificate that is commented out stays so.
 [[nodiscard]] inline std::string tidy_pem(std::string_view file) {
-    std::string text = ascii_of(file);
+    const std::string text = ascii_of(file);
     constexpr std::string_view dashes = "-----";
     constexpr std::string_view joined = "----------BEGIN ";  // the previous file had no final newline
-    for (std::size_t at = 0; (at = text.find(joined, at)) != std::string::npos;) {
-        text.insert(at + dashes.size(), 1, '\n');
-    }
     std::string tidy;
     constexpr std::string_view blanks = " \t\n";
     for (std::size_t at = 0; (at = text.find_first_not_of(blanks, at)) != std::string::npos;) {
-        const std::size_t end = std::min(text.find('\n', at), text.size());
-        tidy.append(text, at, text.find_last_not_of(blanks, end) + 1 - at).push_back('\n');
-        at = end;
+        std::string_view line = std::string_view{text}.substr(at, text.find('\n', at) - at);
+        at += line.size();
+        for (std::size_t joint = 0; (joint = line.find(joined)) != std::string_view::npos;) {
+            tidy.append(line, 0, joint + dashes.size()).push_back('\n');
+            line.remove_prefix(joint + dashes.size());
+        }
+        tidy.append(line, 0, line.find_last_not_of(blanks) + 1).push_back('\n');
     }
     return tidy;
 }
@@ -62,24 +57,17 @@ struct TlsFiles {
     throw std::invalid_argument("kunci: " + option + " '" + path + "' cannot be used: " + why);
 }
 
-/// Reads a PEM file. Opens it close-on-exec, because it may hold a private key. `flags` is passed to open(2).
+/// Reads a PEM file. `flags` is passed to open(2).
 [[nodiscard]] inline std::string read_tls_file(const std::string& option, const std::string& path,
                                                int flags) {
-    std::string contents;
-    if (path.empty()) return contents;
-    // Socket closes any descriptor.
-    const Socket file{os::above_standard_streams(::open(path.c_str(), O_RDONLY | O_CLOEXEC | flags))};
-    if (file.fd() < 0) refuse_tls_option(option, path, error_text(errno));
-    std::array<char, 4096> buffer;  // NOLINT: filled by read()
-    while (true) {
-        const ssize_t got = ::read(file.fd(), buffer.data(), buffer.size());
-        if (got == 0) return tidy_pem(contents);
-        if (got > 0) {
-            contents.append(buffer.data(), static_cast<std::size_t>(got));
-        } else if (errno != EINTR) {
-            refuse_tls_option(option, path, error_text(errno));
-        }
-    }
+    constexpr std::size_t most = std::size_t{16}
+                                 << 20U;  // a system's bundle of authorities has less than 1 MB
+    if (path.empty()) return {};
+    std::error_code error;
+    const std::string contents = os::read_file(path, most, flags, error);
+    if (error == std::errc::file_too_large) refuse_tls_option(option, path, "it has more than 16 MiB");
+    if (error) refuse_tls_option(option, path, error.message());
+    return tidy_pem(contents);
 }
 
 /// Throws `std::invalid_argument` if a file cannot be read. `flags` is passed to open(2).
