@@ -103,9 +103,14 @@ inline constexpr std::chrono::minutes ttl_of_run_request{5};
     return companion_key("fence:", lock_key);
 }
 
+/// How the mark of waiters begins if the lock key has no "}", and how it begins for every key.
+inline constexpr std::string_view waiters_prefix_with_brace = "waiters:{";
+inline constexpr std::string_view waiters_prefix =
+    waiters_prefix_with_brace.substr(0, waiters_prefix_with_brace.size() - 1);
+
 /// Returns the key that exists while a lock has a queue of waiters.
 [[nodiscard]] inline CompanionKey mark_of_waiters(std::string_view lock_key) {
-    return companion_key("waiters:", lock_key);
+    return companion_key(waiters_prefix, lock_key);
 }
 
 /// Returns the sorted set of that queue.

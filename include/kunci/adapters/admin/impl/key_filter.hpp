@@ -23,17 +23,17 @@ class KeyFilter {
 
     [[nodiscard]] std::string pattern_of_locks() const { return literally(beginning_) + '*'; }
     [[nodiscard]] std::string pattern_of_marks() const {
-        return std::string{mark_prefix} + '*' + pattern_of_locks();
+        return std::string{waiters_prefix} + '*' + pattern_of_locks();
     }
 
     /// A second search would take as long again, and a pattern has no "or". So each of the first characters may be that
     /// of a lock or of a mark, as in `[lw][oa][ci][kt][:e]*`. Both have the rest of the lock's beginning further on.
     /// The pattern `*lock:*` would also fetch each fencing counter, which outlives its lock by a day.
     [[nodiscard]] std::string pattern_of_both() const {
-        const std::size_t shared = std::min(beginning_.size(), mark_prefix.size());
+        const std::size_t shared = std::min(beginning_.size(), waiters_prefix.size());
         std::string pattern;
         for (std::size_t i = 0; i < shared; ++i)
-            pattern += '[' + escaped(std::string{beginning_[i], mark_prefix[i]}, "[]\\^-") + ']';
+            pattern += '[' + escaped(std::string{beginning_[i], waiters_prefix[i]}, "[]\\^-") + ']';
         if (shared < beginning_.size()) pattern += '*' + literally(beginning_.substr(shared));
         return pattern + '*';
     }
@@ -51,8 +51,8 @@ class KeyFilter {
 
     /// Returns the name of the lock, if `key` is the mark of waiters of one that is wanted.
     [[nodiscard]] std::optional<std::string> lock_of_mark(std::string_view key) const {
-        if (!key.starts_with(mark_prefix) || key.size() < mark_prefix.size() + 2) return std::nullopt;
-        const std::string_view rest = key.substr(mark_prefix.size() + 1);
+        if (!key.starts_with(waiters_prefix) || key.size() < waiters_prefix.size() + 2) return std::nullopt;
+        const std::string_view rest = key.substr(waiters_prefix.size() + 1);
         // The three forms of `companion_key`.
         for (const std::string_view lock :
              {rest.substr(0, rest.size() - 1), rest, rest.substr(rest.find('}') + 1)}) {
@@ -62,8 +62,6 @@ class KeyFilter {
     }
 
   private:
-    static constexpr std::string_view mark_prefix = "waiters:";
-
     [[nodiscard]] static std::string escaped(std::string_view text, std::string_view special) {
         std::string pattern;
         for (const char each : text) {

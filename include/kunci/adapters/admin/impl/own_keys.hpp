@@ -44,7 +44,8 @@ inline constexpr std::string_view long_notice_mark = "00000000000000000000000000
         return key.starts_with(prefix) && key.find_first_of("{:", prefix.size()) == prefix.size();
     };
     constexpr std::array<std::string_view, 7> prefixes{
-        "fence:", "fenced:", "fenced-value:", history_prefix, "waiters:", "waiters-order:", "waiters-alive:"};
+        "fence:",       "fenced:",        "fenced-value:", history_prefix,
+        waiters_prefix, "waiters-order:", "waiters-alive:"};
     return key.ends_with(last_runs_suffix) || key.ends_with(next_run_suffix) ||
            key.ends_with(run_request_suffix) || std::ranges::any_of(prefixes, is_companion);
 }

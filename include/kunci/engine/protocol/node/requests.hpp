@@ -245,7 +245,7 @@ class LockCommands {
         command.add_key(key_);
         // Most keys need no more than braces. Writing those in place saves 5 % of a lone lock's instructions.
         if (key_.find('}') == std::string_view::npos) [[likely]] {
-            command.add_joined("waiters:{", key_, "}");
+            command.add_joined(waiters_prefix_with_brace, key_, "}");
         } else {
             command.add(mark_of_waiters(key_).view());
         }
