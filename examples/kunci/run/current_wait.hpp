@@ -10,14 +10,13 @@ namespace kunci::command {
 /// Lets an observer cancel a wait, if one is going on. Thread-safe, for one wait at a time.
 class CurrentWait {
   public:
-    /// Returns the result of `wait`. Its token follows `outer` and `cancel()`.
-    auto run(const std::stop_token& outer, const auto& wait) {
-        std::stop_source source;
-        const std::stop_callback follow{outer, [&source] { source.request_stop(); }};
+    /// Returns the result of `wait`. It gets the stop source that `cancel()` stops.
+    auto run(const auto& wait) {
+        const std::stop_source source;
         set(source);
         const auto forget = [](CurrentWait* self) { self->set(std::stop_source{std::nostopstate}); };
         const std::unique_ptr<CurrentWait, decltype(forget)> at_the_end{this, forget};
-        return wait(source.get_token());
+        return wait(source);
     }
 
     /// Returns false if no wait is going on.
