@@ -3,11 +3,10 @@
 // Chooses the shell for `kunci run -c`.
 
 #include "environment.hpp"
+#include "spawn.hpp"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
-#include <spawn.h>
 #include <sys/types.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -23,22 +22,12 @@ namespace kunci::command {
 
 /// Runs `command` without input and output. Returns nothing if it cannot be started, or if a signal ends it.
 /// REQUIRES: the process has only one thread.
-[[nodiscard]] inline std::optional<int> exit_code_of(std::vector<std::string> command) {
-    std::vector<char*> arguments;
-    for (std::string& each : command) arguments.push_back(each.data());
-    arguments.push_back(nullptr);
-    posix_spawn_file_actions_t streams{};
-    if (::posix_spawn_file_actions_init(&streams) != 0) return std::nullopt;
-    for (const int stream : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO})
-        ::posix_spawn_file_actions_addopen(&streams, stream, "/dev/null", O_RDWR, 0);
+[[nodiscard]] inline std::optional<int> exit_code_of(const std::vector<std::string>& command) {
     const auto inherited = ::signal(SIGCHLD, SIG_DFL);  // if it is ignored, the kernel drops the exit code
-    pid_t child = 0;
+    const pid_t child = spawn_silently(command.front(), command);
     int status = 0;
-    const bool has_ended =
-        ::posix_spawnp(&child, arguments.front(), &streams, nullptr, arguments.data(), environ) == 0 &&
-        TEMP_FAILURE_RETRY(::waitpid(child, &status, 0)) == child;
+    const bool has_ended = child != 0 && TEMP_FAILURE_RETRY(::waitpid(child, &status, 0)) == child;
     ::signal(SIGCHLD, inherited);
-    ::posix_spawn_file_actions_destroy(&streams);
     return has_ended && WIFEXITED(status) ? std::optional{WEXITSTATUS(status)} : std::nullopt;
 }
 

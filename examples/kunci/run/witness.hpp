@@ -1,5 +1,7 @@
 #pragma once
 
+#include "../spawn.hpp"
+
 #include <fcntl.h>
 #include <signal.h>
 #include <spawn.h>
@@ -10,7 +12,6 @@
 
 #include <algorithm>
 #include <array>
-#include <string>
 #include <utility>
 
 namespace kunci::command {
@@ -75,21 +76,12 @@ class Witness {
         ::posix_spawnattr_setsigdefault(&attributes, &heard);
         ::posix_spawnattr_setsigmask(&attributes, &blocked);
         ::posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK);
-        // It must not keep our streams open: their readers wait for the end.
-        posix_spawn_file_actions_t files;
-        ::posix_spawn_file_actions_init(&files);
-        ::posix_spawn_file_actions_adddup2(&files, input, STDIN_FILENO);
-        ::posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
-        ::posix_spawn_file_actions_adddup2(&files, STDOUT_FILENO, STDERR_FILENO);
-        std::string name = "cat";
-        const std::array<char*, 2> arguments{name.data(), nullptr};
         const std::array<char*, 1> environment{nullptr};
-        pid_t process = 0;
-        const int error =
-            ::posix_spawn(&process, "/bin/cat", &files, &attributes, arguments.data(), environment.data());
-        ::posix_spawn_file_actions_destroy(&files);
+        const pid_t process =
+            spawn_silently("/bin/cat", {"cat"},
+                           {.input = input, .attributes = &attributes, .environment = environment.data()});
         ::posix_spawnattr_destroy(&attributes);
-        return error == 0 ? process : 0;
+        return process;
     }
 
     pid_t process_ = 0;
