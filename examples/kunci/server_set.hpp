@@ -9,8 +9,6 @@
 #include "servers.hpp"
 #include "shared_connection.hpp"
 
-#include <cstddef>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -20,12 +18,7 @@ using detail::admin::Copies;
 using detail::admin::Copy;
 using detail::admin::Haste;
 using detail::admin::Outcomes;
-
-/// What all servers have made of one command.
-struct Replies {
-    std::vector<Reply> good = {};
-    std::vector<Error> errors = {};
-};
+using detail::admin::Replies;
 
 /// One connection to each server, for the lock client, the `LockAdmin` and the command's records. Thread-safe.
 class ServerSet : public detail::admin::Servers {
@@ -58,13 +51,7 @@ class ServerSet : public detail::admin::Servers {
 
     /// Sends one command to all servers. Throws one server's `Error` unless a quorum accepts it.
     [[nodiscard]] Replies ask_quorum(const Command& command, const Haste& haste) const {
-        const std::vector<Outcomes> answers = ask({command}, haste);
-        Replies replies;
-        for (std::size_t server = 0; server < size(); ++server) {
-            const Outcome& outcome = answers[server].of_commands.front();
-            const std::optional<Error> error = error_in(server, outcome);
-            error ? replies.errors.push_back(*error) : replies.good.push_back(outcome.reply());
-        }
+        Replies replies = replies_to(command, haste);
         if (lack_quorum(replies.errors)) throw reason_among(replies.errors, size());
         return replies;
     }

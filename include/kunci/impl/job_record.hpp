@@ -64,11 +64,11 @@ class JobRecord {
             label_ = LockLabel::fit(record->list.front().label);
             return record->list.front().time_left;
         }
-        if (record->locked || !is_early()) return std::nullopt;
-        const Request request = read_request(stop);
-        if (request == Request::made)
+        if (record->locked) return std::nullopt;
+        const Step step = step_without_record(false, stop);
+        if (step == Step::run_on_request)
             due_at_ = asked_at;  // the request may end before the job's lock is free
-        return request == Request::none ? restore(stop) : std::nullopt;
+        return step == Step::restore ? restore(stop) : std::nullopt;
     } catch (const Error&) {
         return std::nullopt;
     }
@@ -76,11 +76,8 @@ class JobRecord {
     /// Writes the record of a new run, if one is due or requested. Otherwise it restores a lost record. Throws `Error`.
     /// REQUIRES: this thread holds the job's lock, and `stop` is the work's token.
     [[nodiscard]] Claim claim_run(const LockLabel& label, const std::stop_token& stop) {
-        bool is_requested = false;
-        if (is_early()) {
-            is_requested = find_request(stop);
-            if (!is_requested) return {.time_left = restore(stop)};
-        }
+        const Step step = step_without_record(true, stop);
+        if (step == Step::restore) return {.time_left = restore(stop)};
         const TimePoint asked_at = locks_.now();
         try {
             if (!write(label, stop)) return {};
@@ -89,7 +86,7 @@ class JobRecord {
             return {.time_left = note_refusal(refusal, asked_at)};
         }
         // Any run serves a request. One that stayed would let a later loss of the record start another run.
-        if (is_requested || read_request(stop) == Request::made) remove_request();
+        if (step == Step::run_on_request || read_request(stop) == Request::made) remove_request();
         due_at_ = saturating_add(asked_at, ttl_);
         label_ = label;
         return {.is_granted = true};
@@ -97,6 +94,7 @@ class JobRecord {
 
   private:
     enum class Request : std::uint8_t { none, made, unknown };
+    enum class Step : std::uint8_t { run, run_on_request, restore, unknown };
 
     [[nodiscard]] std::optional<LockHolders> read(const std::string& key, const std::stop_token& stop) const {
         std::error_code error;
@@ -109,7 +107,14 @@ class JobRecord {
         return std::chrono::ceil<std::chrono::milliseconds>(std::min(left, ttl_));
     }
 
-    [[nodiscard]] bool is_early() const { return time_until_due() >= shortest_period; }
+    /// What to do if there is no record. With the job's lock, that is never `unknown`, but it may throw `Error`.
+    [[nodiscard]] Step step_without_record(bool has_lock, const std::stop_token& stop) {
+        if (time_until_due() < shortest_period) return Step::run;
+        Request request = read_request(stop);
+        if (request == Request::unknown && has_lock) request = find_request(stop);
+        if (request == Request::unknown) return Step::unknown;
+        return request == Request::made ? Step::run_on_request : Step::restore;
+    }
 
     /// Returns the time left of the record, if that is known. Throws `Error`.
     [[nodiscard]] std::optional<std::chrono::milliseconds> restore(const std::stop_token& stop) {
@@ -153,15 +158,14 @@ class JobRecord {
         return is_made ? Request::made : Request::none;
     }
 
-    /// Also for a server without scripts, which shows no holders. There it tries the key. Throws `Error`.
+    /// For a server without scripts, which shows no holders: it tries the key. Throws `Error`.
     /// REQUIRES: this thread holds the job's lock, so that no other try is mistaken for a request.
-    [[nodiscard]] bool find_request(const std::stop_token& stop) try {
-        if (const Request request = read_request(stop); request != Request::unknown)
-            return request == Request::made;
-        return !locks_.try_lock(request_, {.ttl = lock_ttl_, .cancel = stop}).was_free();
+    [[nodiscard]] Request find_request(const std::stop_token& stop) try {
+        const bool was_free = locks_.try_lock(request_, {.ttl = lock_ttl_, .cancel = stop}).was_free();
+        return was_free ? Request::none : Request::made;
     } catch (const Error& error) {
         if (error.errc() != Errc::acl_denied) throw;
-        return false;
+        return Request::none;
     }
 
     void request_run(const std::stop_token& stop) {

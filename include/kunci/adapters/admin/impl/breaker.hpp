@@ -148,16 +148,9 @@ class Breaker {
         key.replace(key.size() - next_run_suffix.size(), next_run_suffix.size(), run_request_suffix);
         const milliseconds ttl = std::clamp<milliseconds>(record.longest_time_left, ttl_of_run_request,
                                                           std::chrono::floor<milliseconds>(longest_ttl));
-        const std::vector<Outcomes> outcomes =
-            servers_.ask({Command{"SET"}.add_key(key).add(run_request_token).add("PX").add(ttl.count())},
-                         haste_of_break());
-        std::vector<Error> errors;
-        for (std::size_t server = 0; server < servers_.size(); ++server) {
-            if (const auto error = servers_.error_in(server, outcomes[server].of_commands.front()))
-                errors.push_back(*error);
-        }
-        if (!servers_.lack_quorum(errors)) errors.clear();
-        return errors;
+        const Replies replies = servers_.replies_to(
+            Command{"SET"}.add_key(key).add(run_request_token).add("PX").add(ttl.count()), haste_of_break());
+        return servers_.lack_quorum(replies.errors) ? replies.errors : std::vector<Error>{};
     }
 
     /// A long notice period of an earlier break runs to its end, unless the caller wants none at all.

@@ -86,6 +86,12 @@ struct Outcomes {
     TimePoint received_at = {};
 };
 
+/// What all servers have made of one command.
+struct Replies {
+    std::vector<Reply> good = {};
+    std::vector<Error> errors = {};
+};
+
 /// A key that exists on one server.
 struct Copy {
     std::size_t server = 0;
@@ -180,6 +186,18 @@ class Servers {
         ask_again(outcomes, commands, haste,
                   [&](std::size_t server, std::size_t) { return before[server] && !after[server]; });
         return outcomes;
+    }
+
+    /// Like `ask` for one command, if it does not matter which server has said what.
+    [[nodiscard]] Replies replies_to(const Command& command, const Haste& haste) const {
+        const std::vector<Outcomes> answers = ask({command}, haste);
+        Replies replies;
+        for (std::size_t server = 0; server < size(); ++server) {
+            const Outcome& outcome = answers[server].of_commands.front();
+            const std::optional<Error> error = error_in(server, outcome);
+            error ? replies.errors.push_back(*error) : replies.good.push_back(outcome.reply());
+        }
+        return replies;
     }
 
     /// Replaces each of `outcomes` for which `is_due(server, number of the command)` by the outcome of that command.
