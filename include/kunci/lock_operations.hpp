@@ -33,7 +33,6 @@
 namespace kunci {
 
 namespace detail {
-class JobRecord;
 class PeriodicJob;
 }  // namespace detail
 
@@ -383,7 +382,6 @@ class LockOperations {
   private:
     friend class BatchMutex;
     friend class DistributedMutex;
-    friend class detail::JobRecord;
     friend class detail::PeriodicJob;
 
     using IfHeld = detail::IfHeld;

@@ -1,9 +1,12 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/companion_key.hpp>
+#include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/error.hpp>
+#include <kunci/lock_guard.hpp>
 #include <kunci/lock_holders.hpp>
 #include <kunci/lock_label.hpp>
 #include <kunci/lock_operations.hpp>
@@ -41,9 +44,10 @@ class JobRecord {
         std::optional<std::chrono::milliseconds> time_left = std::nullopt;
     };
 
-    /// `lock_ttl`: that of the job's lock.
-    JobRecord(LockOperations& locks, std::string_view job, Duration period, TimeSpan lock_ttl)
+    /// `engine`: that of `locks`, whose reads a stop token can end. `lock_ttl`: that of the job's lock.
+    JobRecord(LockOperations& locks, Engine& engine, std::string_view job, Duration period, TimeSpan lock_ttl)
         : locks_{locks},
+          engine_{engine},
           key_{std::string{job}.append(next_run_suffix)},
           request_{std::string{job}.append(run_request_suffix)},
           ttl_{period - last_millisecond},
@@ -65,7 +69,7 @@ class JobRecord {
             return record->list.front().time_left;
         }
         if (record->locked) return std::nullopt;
-        const Step step = step_without_record(false, stop);
+        const Step step = step_without_record(nullptr, stop);
         if (step == Step::run_on_request)
             due_at_ = asked_at;  // the request may end before the job's lock is free
         return step == Step::restore ? restore(stop) : std::nullopt;
@@ -74,9 +78,11 @@ class JobRecord {
     }
 
     /// Writes the record of a new run, if one is due or requested. Otherwise it restores a lost record. Throws `Error`.
-    /// REQUIRES: this thread holds the job's lock, and `stop` is the work's token.
-    [[nodiscard]] Claim claim_run(const LockLabel& label, const std::stop_token& stop) {
-        const Step step = step_without_record(true, stop);
+    /// REQUIRES: `lock` is the guard of the job's lock, and `stop` is the work's token.
+    [[nodiscard]] Claim claim_run(const LockGuard& lock, const std::stop_token& stop) {
+        KUNCI_ASSERT(is_lock_of_job(lock));
+        const LockLabel label = label_of(lock.token().token());
+        const Step step = step_without_record(&lock, stop);
         if (step == Step::restore) return {.time_left = restore(stop)};
         const TimePoint asked_at = locks_.now();
         try {
@@ -96,9 +102,15 @@ class JobRecord {
     enum class Request : std::uint8_t { none, made, unknown };
     enum class Step : std::uint8_t { run, run_on_request, restore, unknown };
 
+    /// `held()` cannot be asserted, since a lease can end at any moment. The work's token then stops the calls.
+    [[nodiscard]] bool is_lock_of_job(const LockGuard& lock) const {
+        return std::string{lock.token().key()}.append(next_run_suffix) ==
+               std::string{engine_.key_prefix()}.append(key_);
+    }
+
     [[nodiscard]] std::optional<LockHolders> read(const std::string& key, const std::stop_token& stop) const {
         std::error_code error;
-        return locks_.engine_->holders(key, stop, &error);
+        return engine_.holders(key, stop, &error);
     }
 
     /// It is one period at most. The record may be of a longer one, which may have been a mistake.
@@ -107,11 +119,11 @@ class JobRecord {
         return std::chrono::ceil<std::chrono::milliseconds>(std::min(left, ttl_));
     }
 
-    /// What to do if there is no record. With the job's lock, that is never `unknown`, but it may throw `Error`.
-    [[nodiscard]] Step step_without_record(bool has_lock, const std::stop_token& stop) {
+    /// What to do if there is no record. With the job's `lock`, that is never `unknown`, but it may throw `Error`.
+    [[nodiscard]] Step step_without_record(const LockGuard* lock, const std::stop_token& stop) {
         if (time_until_due() < shortest_period) return Step::run;
         Request request = read_request(stop);
-        if (request == Request::unknown && has_lock) request = find_request(stop);
+        if (request == Request::unknown && lock != nullptr) request = find_request(*lock, stop);
         if (request == Request::unknown) return Step::unknown;
         return request == Request::made ? Step::run_on_request : Step::restore;
     }
@@ -159,8 +171,9 @@ class JobRecord {
     }
 
     /// For a server without scripts, which shows no holders: it tries the key. Throws `Error`.
-    /// REQUIRES: this thread holds the job's lock, so that no other try is mistaken for a request.
-    [[nodiscard]] Request find_request(const std::stop_token& stop) try {
+    /// It needs the job's `lock`, so that no other try is mistaken for a request.
+    [[nodiscard]] Request find_request(const LockGuard& lock, const std::stop_token& stop) try {
+        KUNCI_ASSERT(is_lock_of_job(lock));
         const bool was_free = locks_.try_lock(request_, {.ttl = lock_ttl_, .cancel = stop}).was_free();
         return was_free ? Request::none : Request::made;
     } catch (const Error& error) {
@@ -181,11 +194,12 @@ class JobRecord {
     /// If that fails, the request only lets one loss of the record start a run.
     void remove_request() {
         std::error_code error;
-        LockToken request{std::string{locks_.engine_->key_prefix()}.append(request_), run_request_token};
+        LockToken request{std::string{engine_.key_prefix()}.append(request_), run_request_token};
         static_cast<void>(locks_.release(request, error));
     }
 
     LockOperations& locks_;
+    Engine& engine_;
     const std::string key_;
     const std::string request_;
     const Duration ttl_;

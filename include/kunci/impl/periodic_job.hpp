@@ -39,7 +39,7 @@ class PeriodicJob {
         : locks_{locks},
           key_{key},
           period_{checked(key, period.value(), options)},
-          record_{locks, key, period_, options.ttl},
+          record_{locks, *locks.engine_, key, period_, options.ttl},
           options_{options},
           thread_{locks.clock(), key, options.cancel} {
         locks_.validate(key, options);
@@ -147,11 +147,11 @@ class PeriodicJob {
         if (!holder->empty()) overdue_.last_holder = *holder;
     }
 
-    /// Returns true if the work is to run now. Throws an `Error` that waiting cannot cure. REQUIRES: `guard` holds the
-    /// job's lock, and `stop` is the work's token.
+    /// Returns true if the work is to run now. Throws an `Error` that waiting cannot cure. REQUIRES: `guard` is that of
+    /// the job's lock, and `stop` is the work's token.
     [[nodiscard]] bool begin_run(const LockGuard& guard, const std::stop_token& stop) try {
         overdue_ = {.pause = first_pause()};
-        const JobRecord::Claim claim = record_.claim_run(label_of(guard.token().token()), stop);
+        const JobRecord::Claim claim = record_.claim_run(guard, stop);
         if (claim.is_granted) overdue_ = {};
         if (claim.time_left) overdue_.pause = sleep_for_record(*claim.time_left);
         return claim.is_granted;
