@@ -28,9 +28,9 @@ namespace kunci::detail {
 /// The *record* of a job of `run_every`, and what one thread remembers of it.
 ///
 /// Each run begins by writing the record: a lock that lasts for the period, and that nobody releases. So the server's
-/// expiry is the timer. If the record is gone before its time, Redis has lost it, and it is written again. Whoever
-/// removes it on purpose leaves a *request* for a run. That is a key of its own, so that a process which only looks for
-/// the record runs the job too.
+/// expiry is the timer. If the record is gone before its time, Redis has lost it, and it is written again. A break of
+/// the record leaves a *request* for a run, so that it is not taken for a loss. So does a process that takes its record
+/// back. The request is a key of its own, so that a process which only looks for the record runs the job too.
 class JobRecord {
   public:
     static constexpr Duration shortest_period = std::chrono::milliseconds{10};
