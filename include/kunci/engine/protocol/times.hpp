@@ -208,5 +208,10 @@ inline constexpr Duration pause_after_exception = 10ms;
 inline constexpr Duration between_missed_reports = 10s;
 /// Slight failures of a server count only if they go on for this long. See `NodeHealth`.
 inline constexpr Duration slight_failures_last = 1s;
+/// A long wait reports its error again after this time, to show that it lasts. Another error is news sooner.
+inline constexpr Duration between_same_troubles = 10s;
+inline constexpr Duration between_other_troubles = 1s;
+inline constexpr Duration pause_in_log_burst = 10s;  ///< A burst of losses must not flood the standard error.
+inline constexpr Duration outage_before_log_line = 5s;  ///< A short outage is not worth a line.
 
 }  // namespace kunci::detail::protocol::times

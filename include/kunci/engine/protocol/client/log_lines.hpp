@@ -7,6 +7,7 @@
 #include <kunci/engine/protocol/client/failure.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/tenure.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <chrono>
@@ -25,7 +26,6 @@ namespace kunci::detail::protocol {
 class LineThrottle {
   public:
     static constexpr std::size_t burst = 8;  ///< In one second.
-    static constexpr std::chrono::seconds pause{10};
 
     /// What to add to a line.
     struct Pass {
@@ -48,7 +48,7 @@ class LineThrottle {
         }
         const bool burst_goes_on = omitted_ != 0 && !stands_apart;
         const bool begins_pause = ++in_this_second_ == burst || burst_goes_on;
-        if (begins_pause) pause_ends_ = saturating_add(now, pause);
+        if (begins_pause) pause_ends_ = saturating_add(now, times::pause_in_log_burst);
         return Pass{take_omitted(), begins_pause};
     }
 
@@ -68,8 +68,6 @@ class LineThrottle {
 /// Decides when a wait without a limit gets a line. A short outage gets none, however long the wait has been.
 class OutageOfWait {
   public:
-    static constexpr std::chrono::seconds first_line_after{5};
-
     /// Call after each step of the caller, with its report and its attempts so far. Returns the length of the outage if
     /// a line is due.
     [[nodiscard]] std::optional<Duration> note(const WaitReport& report, std::size_t attempts,
@@ -80,10 +78,10 @@ class OutageOfWait {
         if (report.refused()) return std::nullopt;
         if (!since_) {
             since_ = now;
-            line_at_ = saturating_add(now, first_line_after);
+            line_at_ = saturating_add(now, times::outage_before_log_line);
         }
         if (now < line_at_) return std::nullopt;
-        line_at_ = saturating_add(now, TroubleThrottle::longest);
+        line_at_ = saturating_add(now, times::between_same_troubles);
         return now - *since_;
     }
 

@@ -5,11 +5,11 @@
 #include <kunci/engine/protocol/node/lease_states.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <cstddef>
 #include <optional>
 
@@ -72,18 +72,14 @@ class WaitReport {
     bool cut_off_ = false;
 };
 
-/// Decides which failures of a long wait to report. The first failure is reported. An error that differs from
-/// the last reported one is reported after at least one second. The same error is reported again every ten
-/// seconds.
+/// Decides which failures of a long wait to report: the first, and then one now and then.
 class TroubleThrottle {
   public:
-    static constexpr Duration shortest = std::chrono::seconds{1};
-    static constexpr Duration longest = std::chrono::seconds{10};
-
     /// Returns whether to report this failure. If so, marks it as reported.
     [[nodiscard]] bool is_news(Errc code, TimePoint now) {
         const Duration silence = reported_ ? saturating_until(reported_at_, now) : Duration::max();
-        if (silence < (reported_ == code ? longest : shortest)) return false;
+        if (silence < (reported_ == code ? times::between_same_troubles : times::between_other_troubles))
+            return false;
         reported_ = code;
         reported_at_ = now;
         return true;
