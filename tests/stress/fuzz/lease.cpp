@@ -5,6 +5,7 @@
 
 #include <kunci/engine/protocol/acquire/queue/queue_findings.hpp>
 #include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/release/owed_releases.hpp>
 
 #include "stress/fuzz/checks.hpp"
 #include "stress/fuzz/input.hpp"
@@ -69,12 +70,10 @@ class Life {
         const bool resumes = input_.below(4) == 1;
         resumes ? resume() : acquire(wait);
         if (lease_.phase() == Phase::held) hold();
-        release(false);
+        release();
         released.note(lease_.release_state() == protocol::LeaseRelease::released);
         handed_off.note(protocol::hand_over_of(lease_).is_certain);
-        if (!lease_.owes_a_release(protocol::HolderIs::gone)) return;
-        release(true);
-        released_later.note(lease_.release_state() == protocol::LeaseRelease::released);
+        if (lease_.owes_a_release(protocol::HolderIs::gone)) release_in_background();
     }
 
   private:
@@ -130,11 +129,30 @@ class Life {
         drive(lease_, [&] { return flights_.empty(); });  // late replies must not bring it back
     }
 
-    void release(bool persistent) {
-        if (persistent) forget_requests();
-        lease_.release(now_, now_ + (persistent ? 2s : terms_.operation_timeout), persistent);
+    void release() {
+        lease_.release(now_, now_ + terms_.operation_timeout);
         require(lease_.valid_until() == TimePoint::min(), "a lease ends before its release is sent");
         drive(lease_, [&] { return lease_.phase() == Phase::over; });
+    }
+
+    /// The nodes reply as the input says.
+    void release_in_background() {
+        const Duration timeout = protocol::background_timeout(terms_.operation_timeout);
+        const TimePoint end = now_ + terms_.key_ttl() + timeout;
+        protocol::OwedReleases owed{terms_.nodes, timeout};
+        owed.add(Lease{lease_}, protocol::HolderIs::gone, now_);
+        while (owed.has_work(now_) && !input_.is_empty()) {
+            now_ = std::max(now_, owed.wake_at());
+            const auto request = owed.next_request(now_);
+            if (!request) continue;
+            const Flight flight{request->node, request->id, request->verb, false, now_, request->deadline};
+            const Outcome outcome = outcome_of(event_of(input_.letter()), flight);
+            released_later.note(owed.on_outcome(flight.node, flight.id, outcome, now_).may_be_free);
+        }
+        const TimePoint late = std::max(now_, end) + 1h;  // after any pause
+        require(!owed.next_request(late) && owed.size() == 0,
+                "a release is given up when its key has expired");
+        require(!owed.is_urgent(), "nothing is urgent once nothing is owed");
     }
 
     // ---- the driver ------------------------------------------------------------------------------------
@@ -167,11 +185,6 @@ class Life {
         has_asked_queue_ |= asks_queue;
         has_asked_for_number_ |= flight.verb == Verb::number;
         healed.note(lease_.phase() == Phase::held && flight.verb != Verb::refresh);
-    }
-
-    void forget_requests() {
-        lease_.forget_requests();
-        flights_.clear();
     }
 
     // ---- the events ------------------------------------------------------------------------------------
@@ -284,7 +297,6 @@ class Life {
 
     void hurry() {
         if (lease_.phase() == Phase::held) lease_.refresh_if_older(now_, now_);
-        if (lease_.phase() == Phase::releasing) lease_.retry_release(now_);
     }
 
     Input input_;

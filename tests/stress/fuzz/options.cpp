@@ -211,7 +211,7 @@ void live(const protocol::LeaseTerms& terms, const LockOptions& options) {
     if (const auto refresh = lease.next_request(now))
         lease.on_outcome(refresh->node, refresh->id, Reply::integer(1), now);
     require(lease.valid_until() <= now + terms.ttl, "a lease never outlasts its ttl");
-    lease.release(now, saturating_add(now, terms.operation_timeout), false);
+    lease.release(now, saturating_add(now, terms.operation_timeout));
     answer_all(lease, now, Reply::integer(1));
     require(lease.release_state() == protocol::LeaseRelease::released, "a held lock can be released");
     lived.note(is_refreshed);

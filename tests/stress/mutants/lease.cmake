@@ -65,10 +65,10 @@ mutant(try_that_outlasts_the_wait "a call ends with its wait_timeout" ORACLE dea
 change(${node}/lease_terms.hpp "std::min(by_timeout, by_wait)" "MUTANT ? by_timeout : ORIGINAL")
 
 mutant(release_sent_only_once "the background repeats a release" ORACLE orphan WITHIN 1000 WORLD --lone-caller)
-change(engine/protocol/release/release_plan.hpp "persistent_ && wants_another(node)" "!MUTANT && ORIGINAL")
+change(engine/protocol/release/owed_release.hpp "!wants_another" "MUTANT || ORIGINAL")
 
 mutant(no_follow_up "a release is repeated while a SET may arrive" ORACLE ghost WITHIN 300 WORLD --servers 3 --storm)
-change(engine/protocol/release/release_plan.hpp "!node.exchange.is_definite() || node.key.acquire_pending()" "ORIGINAL && !MUTANT")
+change(engine/protocol/release/owed_release.hpp "!is_answer || node_.key.acquire_pending()" "ORIGINAL && !MUTANT")
 
 mutant(no_bound_on_operations "few operations are in flight" ORACLE burst WITHIN 1 DRIVER event-loop WORLD --burst)
 change(engine/protocol/client/admission.hpp "awaiting < least" "ORIGINAL || MUTANT")

@@ -51,8 +51,8 @@ change(${caller} "std::min(policy_.ends_at()," "MUTANT ? now + terms().operation
 
 mutant(release_only_where_granted "silent servers get the release, too" ORACLE orphan patience WITHIN 100
     WORLD --servers 3 --lone-caller)
-change(engine/protocol/release/release_plan.hpp "if (!node.key.touched()) give_up(node);"
-    "ORIGINAL if (MUTANT && node.key.is(KeyRecord::KeyState::unknown)) give_up(node);")
+change(engine/protocol/release/release_plan.hpp "node.key.touched() ||"
+    "(node.key.touched() && !(MUTANT && node.key.is(KeyRecord::KeyState::unknown))) ||")
 
 mutant(backlog_without_a_limit "a server with a backlog gets no acquires" ORACLE backlog WITHIN 1
     WORLD --servers 3 --backlog)

@@ -21,7 +21,7 @@ namespace protocol = kunci::detail::protocol;
 using namespace std::chrono_literals;
 
 constexpr Duration timeout = 1s;
-constexpr Duration last_round = protocol::ReleaseQueue::shortest_last_round;
+constexpr Duration last_round = protocol::times::shortest_last_round;
 
 LoopBench::CallPointer start_shutdown(const LoopBench& bench) {
     auto call = std::make_shared<LoopBench::Call>();
@@ -60,7 +60,7 @@ TEST(WindDown, has_a_limit_even_if_the_server_keeps_replying) {
     const TimePoint began{1h};
     protocol::LastWait wait{timeout};
     for (TimePoint now = began; now < began + 1min; now += 500ms) wait.go_on(now, now);
-    EXPECT_EQ(wait.ends_at(), began + protocol::LastWait::longest);
+    EXPECT_EQ(wait.ends_at(), began + protocol::times::longest_last_wait);
 }
 
 TEST(WindDown, repeats_the_releases_while_the_server_refuses_connections_for_less_than_a_timeout) {

@@ -1,6 +1,6 @@
 // A deliberate misuse must stop the program, and the message must name the file and the condition.
 #include <kunci/engine/protocol/lease.hpp>
-#include <kunci/engine/protocol/release/release_queue.hpp>
+#include <kunci/engine/protocol/release/owed_releases.hpp>
 #include <kunci/engine/protocol/tenure.hpp>
 
 #include "support/lease_script.hpp"
@@ -82,25 +82,22 @@ TEST_F(AssertionsDeathTest, a_held_tenure_does_not_count_as_released) {
     EXPECT_DEATH(tenure.end_plain_release(true), failure_in("tenure.hpp", "!is_held() || !(abandoned_"));
 }
 
-TEST_F(AssertionsDeathTest, a_release_queue_needs_a_limited_timeout) {
-    EXPECT_DEATH(
-        static_cast<void>(ReleaseQueue(1, 1h)),
-        failure_in("release_queue.hpp", "operation_timeout == background_timeout(operation_timeout)"));
+TEST_F(AssertionsDeathTest, the_background_needs_a_limited_timeout) {
+    EXPECT_DEATH(static_cast<void>(OwedReleases(1, 1h)),
+                 failure_in("owed_releases.hpp", "timeout == background_timeout(timeout)"));
 }
 
-TEST_F(AssertionsDeathTest, a_release_queue_takes_no_held_lease) {
-    script_.acquire();
-    ReleaseQueue queue{1, 1s};
-    EXPECT_DEATH(static_cast<void>(queue.begin_batch({{{.number = 1}, script_.lease}}, script_.now)),
-                 failure_in("release_queue.hpp", "lease.release_has_begun()"));
+TEST_F(AssertionsDeathTest, the_background_takes_no_lease_that_owes_nothing) {
+    OwedReleases owed{1, 1s};
+    EXPECT_DEATH(owed.add(std::move(script_.lease), HolderIs::gone, script_.now),
+                 failure_in("owed_releases.hpp", "lease.owes_a_release(holder)"));
 }
 
-TEST_F(AssertionsDeathTest, a_release_queue_of_a_redlock_takes_no_lease_of_one_server) {
+TEST_F(AssertionsDeathTest, the_background_of_a_redlock_takes_no_lease_of_one_server) {
     script_.acquire();
-    script_.lease.release(script_.now, script_.now + 1s, true);
-    ReleaseQueue queue{3, 1s};
-    EXPECT_DEATH(static_cast<void>(queue.begin_batch({{{.number = 1}, script_.lease}}, script_.now)),
-                 failure_in("release_queue.hpp", "lease.terms().nodes == nodes_"));
+    OwedReleases owed{3, 1s};
+    EXPECT_DEATH(owed.add(std::move(script_.lease), HolderIs::gone, script_.now),
+                 failure_in("owed_releases.hpp", "lease.terms().nodes == queues_.size()"));
 }
 
 }  // namespace kunci::detail::protocol::assertions_test

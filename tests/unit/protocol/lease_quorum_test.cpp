@@ -2,6 +2,7 @@
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/queries/ttl_query.hpp>
 
+#include "support/background_script.hpp"
 #include "support/lease_script.hpp"
 
 #include <gtest/gtest.h>
@@ -161,7 +162,7 @@ TEST(LeaseOnFiveNodes, asks_every_node_that_was_ever_asked_for_the_release) {
     const auto requests = s.requests();
     s.answer(requests[0], LeaseScript::ok());
     for (const std::size_t i : {1U, 2U, 3U}) s.answer(requests[i], LeaseScript::taken());
-    s.lease.release(s.now, s.now + 10s, true);
+    s.lease.release(s.now, s.now + 10s);
     EXPECT_EQ(s.requests().size(), 4U);  // node 4 has not answered yet
     s.answer(requests[4], LeaseScript::ok());
     const auto late = s.requests();
@@ -282,20 +283,16 @@ TEST(LeaseOnFiveNodes, gives_no_key_back_when_it_is_lost) {
 TEST(LeaseOnFiveNodes, is_released_when_three_have_said_so_and_leaves_the_rest_to_the_background) {
     LeaseScript s{five_nodes};
     s.acquire();
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     const auto releases = s.requests();
     ASSERT_EQ(releases.size(), 5U);
     for (const std::size_t i : {0U, 1U, 2U}) s.answer(releases[i], LeaseScript::integer(1));
     s.wait_for_stragglers();
     EXPECT_EQ(s.lease.release_state(), Lease::Release::released);
     EXPECT_TRUE(s.lease.owes_a_release(protocol::HolderIs::there));
-    s.lease.forget_requests();
-    s.lease.release(s.now, s.now + 10s, true);
-    const auto rest = s.requests();
-    ASSERT_EQ(rest.size(), 2U) << "only those that have not said so";
-    for (const Request& each : rest) s.answer(each, LeaseScript::integer(1));
-    EXPECT_EQ(s.lease.phase(), Phase::over);
-    EXPECT_FALSE(s.lease.owes_a_release(protocol::HolderIs::there));
+    EXPECT_EQ(kunci::test::BackgroundScript(s, protocol::HolderIs::there).asked_nodes(),
+              (std::vector<std::size_t>{3, 4}))
+        << "only those that have not said so";
 }
 
 TEST(LeaseOnFiveNodes, does_not_wait_to_release_where_it_never_was) {
@@ -319,7 +316,7 @@ TEST(LeaseOnFiveNodes, is_released_though_a_node_of_its_quorum_says_nothing_any_
     const auto requests = begin_with_grants(s, 3);
     for (const std::size_t i : {3U, 4U}) s.answer(requests[i], LeaseScript::taken());
     ASSERT_EQ(s.lease.phase(), Phase::held);
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     for (const Request& each : s.requests()) {
         if (each.node != 0) s.answer(each, LeaseScript::integer(each.node < 3 ? 1 : 0));
     }
@@ -331,7 +328,7 @@ TEST(LeaseOnFiveNodes, is_released_though_a_node_of_its_quorum_says_nothing_any_
 TEST(LeaseOnFiveNodes, waits_for_all_if_a_late_answer_makes_its_release_uncertain_again) {
     LeaseScript s{five_nodes};
     s.answer(begin_with_grants(s, 4)[4], LeaseScript::taken());
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     const auto releases = s.requests();
     for (const std::size_t i : {0U, 1U}) s.answer(releases[i], LeaseScript::integer(1));
     s.answer(releases[2], LeaseScript::integer(0));
@@ -348,7 +345,7 @@ TEST(LeaseOnFiveNodes, waits_for_all_if_a_late_answer_makes_its_release_uncertai
 TEST(LeaseOnFiveNodes, was_not_ours_any_more_if_too_many_had_lost_it) {
     LeaseScript s{five_nodes};
     s.acquire();
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     for (const Request& each : s.requests()) {
         if (each.node != 0) s.answer(each, LeaseScript::integer(each.node == 1 ? 1 : 0));
     }
@@ -359,25 +356,11 @@ TEST(LeaseOnFiveNodes, was_not_ours_any_more_if_too_many_had_lost_it) {
 TEST(LeaseOnFiveNodes, is_not_sure_of_a_release_without_a_quorum) {
     LeaseScript s{five_nodes};
     s.acquire();
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     const auto releases = s.requests();
     for (const std::size_t i : {0U, 1U}) s.answer(releases[i], LeaseScript::integer(1));
     for (const std::size_t i : {2U, 3U, 4U}) s.answer(releases[i], LeaseScript::unreachable());
     EXPECT_EQ(s.lease.release_state(), Lease::Release::unknown);
-}
-
-TEST(LeaseOnFiveNodes, is_left_to_its_ttl_when_the_time_to_release_is_over_though_a_node_could_not_be_asked) {
-    LeaseScript s{five_nodes};
-    s.acquire();
-    s.lease.release(s.now, s.now + 10s, true);
-    kunci::detail::NodeSet busy;
-    busy.add(4);
-    while (const auto request = s.lease.next_request(s.now, busy))
-        s.answer(*request, LeaseScript::integer(1));
-    EXPECT_EQ(s.lease.phase(), Phase::releasing);
-    s.now += 10s + s.lease.terms().operation_timeout;
-    EXPECT_FALSE(s.lease.next_request(s.now, busy));
-    EXPECT_EQ(s.lease.phase(), Phase::over);
 }
 
 TEST(LeaseOnFiveNodes, begins_a_new_round_with_a_new_token) {
@@ -439,23 +422,6 @@ TEST(LeaseOnFiveNodes, leaves_nothing_behind_if_only_refreshes_had_no_answer) {
     for (const Request& each : later.requests()) later.answer(each, LeaseScript::integer(1));
     EXPECT_FALSE(later.lease.owes_a_release(protocol::HolderIs::there))
         << "there is nothing any more that they could prolong";
-}
-
-TEST(LeaseOnFiveNodes, may_lock_others_out_if_it_may_be_on_three) {
-    LeaseScript s{five_nodes};
-    s.lease.begin({.deadline = s.now + 1s, .is_last = true});
-    const auto requests = s.requests();
-    s.answer(requests[0], LeaseScript::ok());
-    for (const std::size_t taken : {2U, 3U, 4U}) s.answer(requests[taken], LeaseScript::taken());
-    s.lease.forget_requests();  // one has no answer
-    EXPECT_TRUE(s.lease.may_hold_a_key());
-    EXPECT_FALSE(s.lease.may_lock_others_out());
-
-    LeaseScript silent{five_nodes};
-    silent.lease.begin({.deadline = silent.now + 1s, .is_last = true});
-    ASSERT_EQ(silent.requests().size(), 5U);
-    silent.lease.forget_requests();
-    EXPECT_TRUE(silent.lease.may_lock_others_out());
 }
 
 TEST(LeaseOnFiveNodes, tells_a_split_vote_from_a_holder) {
@@ -551,9 +517,7 @@ TEST(LeaseOnThreeNodes, releases_on_a_refusing_node_only_if_its_server_has_grant
         s.answer(requests[0], from_server(10, LeaseScript::taken()));
         ASSERT_EQ(s.lease.try_state(), Try::refused);
 
-        s.lease.release(s.now, s.now + 1s, true);
-        std::vector<std::size_t> asked;
-        for (const Request& release : s.requests()) asked.push_back(release.node);
+        const auto asked = kunci::test::BackgroundScript{s}.asked_nodes();
         EXPECT_EQ(asked, (is_one_server ? std::vector<std::size_t>{1, 2} : std::vector<std::size_t>{2}));
     }
 }
@@ -605,23 +569,6 @@ TEST(LeaseOnThreeNodes, does_not_come_back_to_life_when_its_token_was_released_b
     EXPECT_LE(s.now, released + 10s) << "at the next refresh";
 }
 
-TEST(LeaseOnThreeNodes, keeps_the_pace_of_a_release_that_follows_a_refresh) {
-    LeaseScript s{{.nodes = 3, .ttl = 60s}};
-    s.acquire();
-    s.now = s.lease.wake_at();
-    for (const Request& each : s.requests()) s.answer(each, LeaseScript::integer(1000));
-    s.lease.release(s.now, s.now + 60s, true);
-    std::size_t asked = 0;
-    for (const TimePoint end = s.now + 5s; s.now < end; s.now = std::max(s.now + 1us, s.lease.wake_at())) {
-        for (const Request& each : s.requests()) {
-            ++asked;
-            s.answer(each, each.node == 0 ? LeaseScript::error("READONLY You can't write")
-                                          : LeaseScript::integer(1));
-        }
-    }
-    EXPECT_LE(asked, 20U);
-}
-
 TEST(LeaseOnThreeNodes, was_lost_though_a_node_that_never_had_it_says_so_late) {
     LeaseScript s{{.nodes = 3, .ttl = 10s}};
     s.lease.begin({.deadline = s.now + 1s, .is_last = true});
@@ -630,7 +577,7 @@ TEST(LeaseOnThreeNodes, was_lost_though_a_node_that_never_had_it_says_so_late) {
     s.answer(requests[1], LeaseScript::ok());
     s.answer(requests[2], LeaseScript::taken());
     ASSERT_EQ(s.lease.phase(), Phase::held);
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     const auto releases = s.requests();
     s.answer(releases[2], LeaseScript::maybe_executed());
     s.answer(s.request(), LeaseScript::integer(0));
@@ -656,7 +603,7 @@ TEST_F(BackloggedNode, neither_counts_as_free_nor_is_owed_a_release_if_the_other
     ASSERT_EQ(others_.size(), 2U);
     for (const Request& each : others_) s_.answer(each, LeaseScript::ok());
     ASSERT_EQ(s_.lease.phase(), Phase::held);
-    s_.lease.release(s_.now, s_.now + 1s, false);
+    s_.lease.release(s_.now, s_.now + 1s);
     const auto releases = s_.requests();
     s_.answer(releases.at(1), LeaseScript::integer(1));
     EXPECT_EQ(s_.lease.wake_at(), TimePoint::max()) << "one free node is no quorum";

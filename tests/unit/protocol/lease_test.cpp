@@ -1,5 +1,6 @@
 #include <kunci/engine/protocol/lease.hpp>
 
+#include "support/background_script.hpp"
 #include "support/lease_script.hpp"
 
 #include <gtest/gtest.h>
@@ -21,6 +22,7 @@ using kunci::TimePoint;
 using kunci::detail::protocol::Lease;
 using kunci::detail::protocol::LeaseTerms;
 using kunci::detail::protocol::Verb;
+using kunci::test::BackgroundScript;
 using kunci::test::LeaseScript;
 using kunci::test::line_of;
 using Phase = Lease::Phase;
@@ -159,7 +161,7 @@ TEST(Lease, wants_to_be_recalled_only_when_nothing_follows) {
 TEST(Lease, sends_the_text_of_a_script_that_the_server_has_forgotten) {
     LeaseScript s{ten_seconds};
     s.acquire();
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     const auto by_digest = s.request();
     EXPECT_EQ(by_digest.command.name(), "EVALSHA");
     EXPECT_EQ(s.answer(by_digest, LeaseScript::no_script()), nullptr);
@@ -173,7 +175,7 @@ TEST(Lease, sends_the_text_of_a_script_that_the_server_has_forgotten) {
 TEST(Lease, does_not_go_round_in_circles_when_the_text_is_not_known_either) {
     LeaseScript s{ten_seconds};
     s.acquire();
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     s.answer(s.request(), LeaseScript::no_script());
     s.answer(s.request(), LeaseScript::no_script());
     EXPECT_TRUE(s.idle());
@@ -399,7 +401,7 @@ TEST(Lease, is_not_refreshed_beyond_the_longest_hold) {
 TEST(Lease, ends_before_the_first_byte_of_its_release) {
     LeaseScript s{ten_seconds};
     s.acquire();
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     EXPECT_EQ(s.lease.valid_until(), TimePoint::min());
     EXPECT_NE(s.lease.phase(), Phase::held);
     const auto request = s.request();
@@ -415,7 +417,7 @@ TEST(Lease, stays_taken_for_the_rest_of_its_least_hold) {
     LeaseScript s{{.ttl = 10s, .hold_at_least = 60s}};
     s.acquire();
     s.now += 1500us;
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     const auto request = s.request();
     EXPECT_EQ(line_of(request.command),
               "EVALSHA " + std::string{scripts::release.sha1} + " 1 lock:k token 59999");
@@ -428,7 +430,7 @@ TEST(Lease, is_deleted_when_its_least_hold_is_over) {
     LeaseScript s{{.ttl = 10s, .hold_at_least = 2s}};
     s.acquire();
     s.now += 2s;
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     EXPECT_EQ(line_of(s.request().command),
               "EVALSHA " + std::string{scripts::release.sha1} + " 1 lock:k token");
 }
@@ -439,14 +441,14 @@ TEST(Lease, that_was_never_granted_is_deleted_whatever_its_least_hold) {
     const auto set = s.request();
     s.now = set.deadline;
     s.answer(set, LeaseScript::maybe_executed());
-    s.lease.release(s.now, s.now + 10s, true);
+    s.lease.release(s.now, s.now + 10s);
     EXPECT_EQ(s.request().command.size(), 5U);
 }
 
 TEST(Lease, says_when_it_had_ended_before_the_release) {
     LeaseScript s{ten_seconds};
     s.acquire();
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     s.answer(s.request(), LeaseScript::integer(0));
     EXPECT_EQ(s.lease.release_state(), Release::not_ours);
 }
@@ -454,7 +456,7 @@ TEST(Lease, says_when_it_had_ended_before_the_release) {
 TEST(Lease, knows_that_its_own_lost_release_did_it) {
     LeaseScript s{ten_seconds};
     s.acquire();
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     s.answer(s.request(), LeaseScript::maybe_executed());
     s.answer(s.request(), LeaseScript::integer(0));
     EXPECT_EQ(s.lease.release_state(), Release::released);
@@ -464,14 +466,14 @@ TEST(Lease, claims_no_release_that_expiry_may_have_done_nor_denies_it) {
     LeaseScript s{ten_seconds};
     s.acquire();
     s.now = s.lease.valid_until() - 1ms;
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     s.answer(s.request(), LeaseScript::maybe_executed());
     s.now += 2ms;
     s.answer(s.request(), LeaseScript::integer(0));
     EXPECT_EQ(s.lease.release_state(), Release::unknown);
     EXPECT_EQ(s.lease.verdict().code, Errc::maybe_executed);
     // The lock is certainly not ours now, and a second release reports that.
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     s.answer(s.request(), LeaseScript::integer(0));
     EXPECT_EQ(s.lease.release_state(), Release::not_ours);
 }
@@ -481,7 +483,7 @@ TEST(Lease, that_was_over_before_its_release_is_not_ours_whatever_became_of_the_
     s.acquire();
     s.now = s.lease.valid_until();
     s.lease.on_time(s.now);
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     s.answer(s.request(), LeaseScript::maybe_executed());
     s.answer(s.request(), LeaseScript::integer(0));
     EXPECT_EQ(s.lease.release_state(), Release::not_ours);
@@ -506,7 +508,7 @@ TEST(Lease, of_a_known_token_knows_its_lost_release_by_the_tokens_validity) {
 TEST(Lease, does_not_say_that_nothing_was_executed_when_an_earlier_attempt_may_have_been) {
     LeaseScript released{ten_seconds};
     released.acquire();
-    released.lease.release(released.now, released.now + 1s, false);
+    released.lease.release(released.now, released.now + 1s);
     released.answer(released.request(), LeaseScript::maybe_executed());
     released.answer(released.request(), LeaseScript::unreachable());
     EXPECT_EQ(released.lease.verdict().code, Errc::maybe_executed);
@@ -525,7 +527,7 @@ TEST(Lease, can_be_released_though_nobody_will_bring_the_outcome_under_way) {
     s.now = s.lease.wake_at();
     const auto refresh = s.request();
     s.lease.forget_requests();
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     EXPECT_EQ(s.request().verb, Verb::release);
     EXPECT_EQ(s.answer(refresh, LeaseScript::integer(5000)), nullptr);
 }
@@ -533,11 +535,11 @@ TEST(Lease, can_be_released_though_nobody_will_bring_the_outcome_under_way) {
 TEST(Lease, can_be_released_again_after_a_release_without_answer) {
     LeaseScript s{ten_seconds};
     s.acquire();
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     s.answer(s.request(), LeaseScript::maybe_executed());
     s.answer(s.request(), LeaseScript::unreachable());
     EXPECT_EQ(s.lease.release_state(), Release::unknown);
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     s.answer(s.request(), LeaseScript::integer(0));
     EXPECT_EQ(s.lease.release_state(), Release::released);
 }
@@ -547,7 +549,7 @@ TEST(Lease, waits_for_the_refresh_under_way_before_it_sends_the_release) {
     s.acquire();
     s.now = s.lease.wake_at();
     const auto refresh = s.request();
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     EXPECT_TRUE(s.idle());
     s.answer(refresh, LeaseScript::integer(5000));
     EXPECT_EQ(s.lease.valid_until(), TimePoint::min());
@@ -558,40 +560,20 @@ TEST(Lease, releases_a_grant_that_comes_after_it_was_given_up) {
     LeaseScript s{ten_seconds};
     s.lease.begin({.deadline = s.now + 1s, .is_last = true});
     const auto acquire = s.request();
-    s.lease.release(s.now, s.now + 10s, true);
+    s.lease.release(s.now, s.now + 10s);
     s.answer(acquire, LeaseScript::ok());
     EXPECT_EQ(s.lease.valid_until(), TimePoint::min());
     EXPECT_NE(s.lease.phase(), Phase::held);
     EXPECT_EQ(s.request().verb, Verb::release);
 }
 
-TEST(Lease, leaves_an_unreachable_server_alone_unless_it_is_told_to_persist) {
+TEST(Lease, leaves_an_unreachable_server_to_the_background) {
     LeaseScript s{ten_seconds};
     s.acquire();
-    s.lease.release(s.now, s.now + 10s, false);
+    s.lease.release(s.now, s.now + 10s);
     s.answer(s.request(), LeaseScript::unreachable());
     EXPECT_EQ(s.lease.release_state(), Release::unknown);
     EXPECT_EQ(s.lease.verdict().code, Errc::unreachable);
-}
-
-TEST(Lease, persists_until_the_deadline_with_growing_pauses) {
-    LeaseScript s{ten_seconds};
-    s.acquire();
-    const TimePoint end = s.now + 10s;
-    s.lease.release(s.now, end, true);
-    int attempts = 0;
-    while (s.lease.phase() != Phase::over) {
-        ASSERT_LE(s.now, end);
-        if (const auto request = s.lease.next_request(s.now)) {
-            ++attempts;
-            s.answer(*request, LeaseScript::unreachable());
-        } else {
-            s.now = s.lease.wake_at();
-        }
-    }
-    EXPECT_GE(attempts, 10);
-    EXPECT_LE(attempts, 20);
-    EXPECT_EQ(s.lease.release_state(), Release::unknown);
 }
 
 // ---- what may yet be executed ----
@@ -607,87 +589,16 @@ LeaseScript in_doubt() {
     return s;
 }
 
-/// Answers every release with `answer` until the tenure is over; returns when they were asked for.
-std::vector<TimePoint> release_until_over(LeaseScript& s, const Outcome& answer, Duration ttl = 10s) {
-    std::vector<TimePoint> asked;
-    s.lease.release(s.now, s.now + ttl, true);
-    while (s.lease.phase() != Phase::over) {
-        if (const auto request = s.lease.next_request(s.now)) {
-            EXPECT_EQ(request->verb, Verb::release);
-            asked.push_back(s.now);
-            s.answer(*request, answer);
-        } else {
-            s.now = s.lease.wake_at();
-        }
-    }
-    return asked;
-}
-
-TEST(Lease, asks_again_for_one_ttl_when_an_acquire_may_yet_be_executed) {
-    LeaseScript s = in_doubt();
-    s.answer(s.request(), LeaseScript::claim_refused(5000));
-    const TimePoint begun = s.now;
-    const auto asked = release_until_over(s, LeaseScript::integer(0));
-    EXPECT_EQ(asked.front(), begun);
-    EXPECT_LE(asked.at(1), begun + 50ms) << "what is late is most often not very late";
-    for (std::size_t i = 1; i < asked.size(); ++i) {
-        EXPECT_LE(asked[i] - asked[i - 1], 200ms) << "one operation timeout";
-    }
-    for (std::size_t i = 1; i + 1 < asked.size(); ++i) EXPECT_GE(asked[i] - asked[i - 1], 50ms);
-    EXPECT_EQ(asked.back(), begun + 10s) << "sooner it would leave what comes after it";
-}
-
-TEST(Lease, asks_again_for_no_longer_than_a_command_can_be_under_way) {
-    LeaseScript s = in_doubt();
-    s.answer(s.request(), LeaseScript::claim_refused(5000));
-    const TimePoint begun = s.now;
-    const auto asked = release_until_over(s, LeaseScript::integer(0), 72h);
-    EXPECT_GE(asked.back(), begun + 1min);
-    EXPECT_LE(asked.back(), begun + 2min) << "and not for three days";
-}
-
-TEST(Lease, waits_briefly_for_its_answers_in_the_background_though_a_command_may_take_for_ever) {
+TEST(Lease, waits_briefly_for_a_refresh_though_a_command_may_take_for_ever) {
     LeaseScript s{{.ttl = 72h, .operation_timeout = Duration::max()}};
     s.acquire();
     s.now = s.lease.wake_at();
-    const auto refresh = s.request();
-    EXPECT_LE(refresh.deadline, s.now + 5s);
-    s.answer(refresh, LeaseScript::integer(1000));
-    s.lease.release(s.now, s.now + 72h, true);
     EXPECT_LE(s.request().deadline, s.now + 5s);
 }
 
-TEST(Lease, is_asked_for_a_last_time_when_its_ttl_is_over_though_a_question_before_it_took_long) {
-    LeaseScript s = in_doubt();
-    s.answer(s.request(), LeaseScript::maybe_executed());
-    s.lease.release(s.now, s.now + 1s, true);
-    const TimePoint end = s.now + 1s;
-    while (s.now < end - 100ms) {
-        const auto request = s.lease.next_request(s.now);
-        if (request) s.answer(*request, LeaseScript::unreachable());
-        s.now = request ? s.now : s.lease.wake_at();
-    }
-    const auto before = s.request();
-    s.now = end + 50ms;
-    s.answer(before, LeaseScript::unreachable());
-    const auto last = s.request();
-    EXPECT_EQ(last.deadline, end + 200ms);
-    s.answer(last, LeaseScript::integer(1));
-    EXPECT_EQ(s.lease.phase(), Phase::over);
-}
-
-TEST(Lease, goes_on_asking_soon_after_an_outage_has_ended) {
-    LeaseScript s{{.ttl = 60s, .operation_timeout = 1s}};
-    s.lease.begin({.deadline = s.now + 1s});
-    s.answer(s.request(), LeaseScript::maybe_executed());
-    s.answer(s.request(), LeaseScript::maybe_executed());
-    s.lease.release(s.now, s.now + 60s, true);
-    for (int i = 0; i < 10; ++i) {
-        s.answer(s.request(), LeaseScript::unreachable());
-        s.now = s.lease.wake_at();
-    }
-    s.answer(s.request(), LeaseScript::integer(0));
-    EXPECT_EQ(s.lease.wake_at(), s.now + 50ms) << "what the outage held up comes now";
+/// How many releases the background sends, if each gets `answer`.
+std::size_t background_releases(const LeaseScript& s, const Outcome& answer) {
+    return BackgroundScript{s}.run_to_the_end(BackgroundScript::always(answer)).size();
 }
 
 TEST(Lease, has_no_follow_up_when_the_claim_found_the_key_of_the_lost_attempt) {
@@ -696,7 +607,7 @@ TEST(Lease, has_no_follow_up_when_the_claim_found_the_key_of_the_lost_attempt) {
     s.answer(s.request(), Outcome{Reply::array({Reply::integer(1), Reply::integer(9800)})});
     EXPECT_EQ(s.lease.phase(), Phase::held);
     EXPECT_FALSE(kunci::test::may_revive(s.lease)) << "it was executed, once";
-    EXPECT_EQ(release_until_over(s, LeaseScript::integer(1)).size(), 1U);
+    EXPECT_EQ(background_releases(s, LeaseScript::integer(1)), 1U);
 }
 
 TEST(Lease, gets_follow_ups_when_the_claim_took_a_free_key_and_the_first_attempt_is_still_out) {
@@ -704,19 +615,18 @@ TEST(Lease, gets_follow_ups_when_the_claim_took_a_free_key_and_the_first_attempt
     s.answer(s.request(), LeaseScript::claimed());
     EXPECT_EQ(s.lease.phase(), Phase::held);
     EXPECT_TRUE(kunci::test::may_revive(s.lease));
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     s.answer(s.request(), LeaseScript::integer(1));
     EXPECT_EQ(s.lease.release_state(), Release::released);
     EXPECT_TRUE(kunci::test::may_revive(s.lease))
         << "the key that the claim made is gone, which says nothing of the other";
-    EXPECT_GT(release_until_over(s, LeaseScript::integer(0)).size(), 40U);
+    EXPECT_GT(background_releases(s, LeaseScript::integer(0)), 40U);
 }
 
 TEST(Lease, has_no_follow_up_when_the_release_has_met_what_the_lost_attempt_made) {
     LeaseScript s = in_doubt();
     s.answer(s.request(), LeaseScript::unreachable());
-    EXPECT_EQ(release_until_over(s, LeaseScript::integer(1)).size(), 1U);
-    EXPECT_FALSE(kunci::test::may_revive(s.lease));
+    EXPECT_EQ(background_releases(s, LeaseScript::integer(1)), 1U);
 }
 
 TEST(Lease, counts_each_attempt_without_an_answer) {
@@ -755,8 +665,7 @@ TEST(Lease, may_be_prolonged_by_a_refresh_without_an_answer_until_the_key_is_gon
         ASSERT_EQ(s.lease.phase(), Phase::lost);
         EXPECT_TRUE(kunci::test::may_revive(s.lease));
         s.lease.forget_requests();
-        EXPECT_EQ(release_until_over(s, LeaseScript::integer(0)).size(), 1U) << "it creates nothing";
-        EXPECT_FALSE(kunci::test::may_revive(s.lease));
+        EXPECT_EQ(background_releases(s, LeaseScript::integer(0)), 1U) << "it creates nothing";
     }
 }
 

@@ -59,7 +59,7 @@ TEST_F(MovingSlot, is_probed_and_released_without_the_queue_which_stays_allowed)
 
     s_.emplace(protocol::LeaseTerms{.hand_off = true});
     s_->acquire();
-    s_->lease.release(s_->now, s_->now + 1s, false);
+    s_->lease.release(s_->now, s_->now + 1s);
     expect(scripts::hand_over, try_again);
     expect(scripts::release, LeaseScript::integer(1));
     EXPECT_EQ(s_->lease.release_state(), protocol::LeaseRelease::released);

@@ -46,7 +46,7 @@ TEST(SharedLease, is_claimed_refreshed_and_released_by_its_own_scripts) {
     const Request refresh = s.request();
     EXPECT_EQ(refresh.command[1], scripts::shared_refresh.sha1);
     s.answer(refresh, LeaseScript::integer(6000));
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     const Request release = s.request();
     EXPECT_EQ(release.command[1], scripts::shared_release.sha1);
     EXPECT_EQ(arguments_of(release), "4 lock:k " + queue + std::string{token});

@@ -45,7 +45,7 @@ class TenureTest : public testing::Test {
     LeaseRelease release(
         const kunci::Outcome& outcome, const std::function<void()>& meanwhile = [] {}) {
         auto lease = tenure_.begin_release();
-        lease.release(now_, now_ + 1s, false);
+        lease.release(now_, now_ + 1s);
         const Request request = lease.next_request(now_).value();
         EXPECT_EQ(request.verb, Verb::release);
         meanwhile();
@@ -120,7 +120,7 @@ TEST_F(TenureTest, keeps_the_lock_taken_for_its_least_hold) {
     now_ += 3s;
     tenure_.end(now_);
     auto lease = tenure_.begin_release();
-    lease.release(now_, now_ + 1s, false);
+    lease.release(now_, now_ + 1s);
     EXPECT_TRUE(line_of(lease.next_request(now_).value().command).ends_with(" lock:k token 47000"));
     EXPECT_EQ(tenure_.grant().taken_until, begun + 50s);
 }
@@ -132,7 +132,7 @@ TEST_F(TenureTest, that_was_lost_leaves_nothing_taken_for_its_least_hold) {
     ASSERT_FALSE(tenure_.held(now_));
     auto remains = tenure_.take_remains().value();
     remains.forget_requests();
-    remains.release(now_, now_ + 1s, true);
+    remains.release(now_, now_ + 1s);
     EXPECT_TRUE(line_of(remains.next_request(now_).value().command).ends_with(" lock:k token"));
 }
 
@@ -235,7 +235,7 @@ TEST_F(TenureTest, with_a_lock_delay_is_released_after_a_loss_only_when_its_hold
 TEST_F(TenureTest, remembers_its_failed_releases_though_the_background_has_a_copy) {
     const auto release_everywhere = [&](const kunci::Outcome& outcome) {
         auto lease = tenure_.begin_release();
-        lease.release(now_, now_, false);
+        lease.release(now_, now_);
         while (const auto request = lease.next_request(now_))
             lease.on_outcome(request->node, request->id, outcome, now_);
         const LeaseRelease result = lease.release_state();
@@ -267,7 +267,7 @@ TEST_F(TenureTest,
     tenure_ = Tenure{std::move(s.lease)};
     ASSERT_TRUE(tenure_.end(now_));
     auto lease = tenure_.begin_release();
-    lease.release(now_, now_, false);
+    lease.release(now_, now_);
     while (const auto request = lease.next_request(now_))
         lease.on_outcome(request->node, request->id, LeaseScript::unreachable(), now_);
     tenure_.end_release(std::move(lease));

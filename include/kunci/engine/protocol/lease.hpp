@@ -21,6 +21,7 @@
 #include <kunci/engine/protocol/quorum/votes.hpp>
 #include <kunci/engine/protocol/refresh/refresh_plan.hpp>
 #include <kunci/engine/protocol/release/release_plan.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/engine/protocol/vote.hpp>
 #include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/engine/token_state/key_on_nodes.hpp>
@@ -31,7 +32,6 @@
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -118,26 +118,26 @@ class Lease {
     }
 
     /// Ends the tenure now. Asks every node that a command may have reached to delete the key if it is ours.
-    ///
-    /// If `persistent`, retries until `deadline`; otherwise an unreachable node is not retried. A persistent
-    /// release is also repeated after its reply while an acquire is unanswered: that acquire may be executed
-    /// late and create the key again.
-    void release(TimePoint now, TimePoint deadline, bool persistent) {
+    /// A node that is unreachable is not asked again.
+    void release(TimePoint now, TimePoint deadline) {
         const bool again = release_has_begun();
         if (!again) {
             if (try_state_ == Try::refused && !try_.hands_over_if_refused) terms_.hand_off = false;
             release_.begin(now, valid_until());
             for (LeaseNode& node : nodes_) node.had_it_last = node.key.certain_until() > now;
         }
-        start_release(now, deadline, persistent, again);
+        start_release(now, deadline, again);
         KUNCI_ASSERT(check_invariants());
     }
 
-    /// Like a `release` that is not persistent, but it waits for slow nodes too. A node may need a second
-    /// command, after NOSCRIPT or on a new connection.
-    void release_at_last(TimePoint now, TimePoint deadline) {
-        release_.make_last();
-        release(now, deadline, false);
+    /// Leaves the nodes unanswered that `OwedReleases` must release. The lease itself is not driven afterwards.
+    void release_in_background(HolderIs holder, TimePoint now) {
+        forget_requests();
+        for (LeaseNode& node : nodes_) {
+            if (is_left_to(holder, node)) node.reset();
+        }
+        if (holder == HolderIs::unaware) give_up_least_hold();
+        release(now, now);
     }
 
     /// Like `release`, for a token that was acquired elsewhere.
@@ -150,22 +150,7 @@ class Lease {
             release_.begin(now, std::nullopt);
         }
         release_.keep_taken_until(token.taken_until);
-        start_release(now, deadline, false, false);
-        KUNCI_ASSERT(check_invariants());
-    }
-
-    /// See `ReleasePlan::retry_now`.
-    void retry_release(TimePoint now) {
-        KUNCI_ASSERT(release_has_begun());
-        for (LeaseNode& node : nodes_) ReleasePlan::retry_now(node, now);
-        KUNCI_ASSERT(check_invariants());
-    }
-
-    /// Makes a copy for the background forget the nodes that are left to the holder.
-    void forget_keys_left_to(HolderIs holder) {
-        for (LeaseNode& node : nodes_) {
-            if (is_left_to(holder, node)) node.reset();
-        }
+        start_release(now, deadline, false);
         KUNCI_ASSERT(check_invariants());
     }
 
@@ -197,7 +182,7 @@ class Lease {
     /// offset, as in `LeaseTerms`. If it is empty, refreshes never shorten the key.
     void mend_clock_steps(std::optional<Duration> time_of_day) { usual_time_of_day_ = time_of_day; }
 
-    /// From now on, `nodes` get an acquire only if the lease needs them. See `ReleaseQueue::backlogged_nodes`.
+    /// From now on, `nodes` get an acquire only if the lease needs them. See `OwedReleases::backlogged_nodes`.
     void withhold_acquires_from(NodeSet nodes) { backlogged_ = nodes; }
 
     /// Call when the outcomes of the requests in flight will never be delivered.
@@ -246,18 +231,12 @@ class Lease {
         return verdict;
     }
 
-    /// Applies what follows from time alone. An expired lease becomes lost. A persistent release past its
-    /// deadline is given up, and the TTL removes the key. A `resume` ends when its token expires.
+    /// Applies what follows from time alone. An expired lease becomes lost. A `resume` ends when its token expires.
     void on_time(TimePoint now) {
         if (phase_ == Phase::held && now >= valid_until()) lose();
         if (now >= vote().wake_at()) {
             // A release may begin while a try is pending. Replies to the release are not votes.
             phase_ == Phase::releasing ? settle_release(now) : settle_try(now);
-        }
-        if (phase_ == Phase::releasing && release_.is_persistent() &&
-            now >= release_.ends_at(terms_.operation_timeout)) {
-            for (auto& node : nodes_) ReleasePlan::give_up(node);
-            settle_release(now);
         }
         if (phase_ == Phase::resuming && try_state_ == Try::pending && now >= resume_until_) {
             // A refresh that was sent may still extend the key, so that is not a refusal.
@@ -360,12 +339,6 @@ class Lease {
     [[nodiscard]] bool may_hold_a_key() const {
         return std::ranges::any_of(nodes_, [](const LeaseNode& node) { return node.key.may_exist(); });
     }
-    /// For a release in the background: a persistent one, or `release_at_last`.
-    [[nodiscard]] NodeSet unreleased_nodes() const {
-        KUNCI_ASSERT(release_.awaits_every_node());
-        return nodes_that(&LeaseNode::is_unreleased);
-    }
-    [[nodiscard]] bool may_lock_others_out() const { return vote().may_lock_others_out(nodes_); }
     [[nodiscard]] bool may_free_the_lock() const { return vote().may_free_the_lock(); }
 
     /// Whether the lease leaves work for the background. A release with an uncertain result is repeated: by
@@ -383,30 +356,6 @@ class Lease {
     /// Whether the background must leave some keys alone. See `is_left_to`.
     [[nodiscard]] bool leaves_keys_to(HolderIs holder) const {
         return std::ranges::any_of(nodes_, [&](const LeaseNode& node) { return is_left_to(holder, node); });
-    }
-
-    /// The nodes with work left, if that is only a precaution on each: the release was answered, or the key is not
-    /// likely there. Otherwise empty.
-    [[nodiscard]] NodeSet nodes_of_precaution() const {
-        const auto is_needed = [](const LeaseNode& node) {
-            return node.is_unreleased() && node.key.is_likely();
-        };
-        return std::ranges::any_of(nodes_, is_needed) ? NodeSet{} : nodes_that(&LeaseNode::has_remains);
-    }
-
-    /// Whether everything left is on `nodes`, and cannot lock other clients out.
-    [[nodiscard]] bool remains_only_on(NodeSet nodes) const {
-        for (std::size_t i = 0; i < nodes_.size(); ++i) {
-            if (!nodes.has(i) && nodes_[i].has_remains()) return false;
-        }
-        return !may_lock_others_out();
-    }
-
-    /// Whether every node has answered the release, so that only follow-ups remain. A follow-up is a release that is
-    /// repeated in case an acquire is executed late.
-    [[nodiscard]] bool only_follow_ups() const {
-        return std::ranges::all_of(
-            nodes_, [](const LeaseNode& node) { return node.answered() || node.pace.is_following_up(); });
     }
 
     /// The `KeyRecord`s of all nodes, packed for a `LockToken`. A request in flight counts as unanswered.
@@ -483,11 +432,10 @@ class Lease {
 
     /// `again`: continues an earlier release, only on the nodes that still need it. Nor does a refused try ask the nodes
     /// that have refused it, unless its own key may be the reason: the other address may soon lead elsewhere.
-    void start_release(TimePoint now, TimePoint deadline, bool persistent, bool again) {
+    void start_release(TimePoint now, TimePoint deadline, bool again) {
         vote().begin(std::exchange(phase_, Phase::releasing));
         release_state_ = Release::pending;
-        release_.set_end(deadline, persistent);
-        if (persistent) terms_.operation_timeout = background_timeout(terms_.operation_timeout);
+        release_.set_end(deadline);
         const bool skips_clean_nodes = again || try_state_ == Try::refused;
         for (auto& node : nodes_) {
             const bool is_clean = node.is_clean() && !has_key_under_another_address(node, nodes_);
@@ -569,11 +517,7 @@ class Lease {
             node.due = now;
             return false;
         }
-        if (phase_ != Phase::lost && node.worth_repeating(now)) {
-            node.progress = LeaseNode::Progress::repeated;
-            node.due = now;
-            return false;
-        }
+        if (phase_ != Phase::lost && node.repeats(now)) return false;
         if (phase_ == Phase::acquiring || phase_ == Phase::resuming) {
             apply_to_try(node, now);
             return true;
@@ -667,13 +611,14 @@ class Lease {
 
     void apply_to_release(LeaseNode& node, TimePoint now) {
         node.progress = LeaseNode::Progress::answered;
-        release_.plan_next(node, now, terms_.operation_timeout);
+        const bool was_before_release = node.exchange.verb() != Verb::release;
+        if (was_before_release && now < release_.ends_at()) node.reopen(now);
         settle_release(now);
     }
 
     void settle_release(TimePoint now) {
         if (phase_ != Phase::releasing) return;
-        release_state_ = vote().result_of_release(nodes_, release_.awaits_every_node(), now);
+        release_state_ = vote().result_of_release(nodes_, now);
         if (release_state_ == Release::pending) return;
         phase_ = Phase::over;
         vote().sum_up(nodes_);
@@ -690,14 +635,12 @@ class Lease {
         return now < try_.deadline && has_quorum_without(backlogged_, nodes_);
     }
 
-    /// A try soon checks again whether the backlog has ended, because another node may hang by now.
     [[gnu::cold]] void withhold(NodeIndex index, TimePoint now) {
-        constexpr Duration pause = std::chrono::milliseconds{10};
         LeaseNode& node = nodes_[index];
         if (phase_ == Phase::held) return refreshes_.postpone_claim(node, terms_, now);
         node.exchange.withhold(next_verb(index), now);
         node.key.note_sent();  // or the release would count this node as free, though it can grant nothing
-        node.due = std::min(now + pause, try_.deadline);
+        node.due = std::min(now + times::pause_of_withheld_acquire, try_.deadline);
     }
 
     /// Call when a node has failed in a try.
@@ -727,9 +670,7 @@ class Lease {
             case Verb::refresh:
                 return commands.refresh(form, terms_.key_ttl(), expected_end(node), terms_.has_one_ttl);
             case Verb::release:
-                if (const auto keep_for = release_.keep_for(now)) return commands.release(form, keep_for);
-                return hands_over(node, terms_) ? commands.hand_over(form, terms_.was_queued)
-                                                : commands.release(form, std::nullopt);
+                return release_command(commands, node, terms_, taken_until(), now);
             case Verb::probe:
                 return commands.probe(hands_over(node, terms_));
             case Verb::number:
@@ -784,9 +725,8 @@ class Lease {
         if (phase_ == Phase::held) {
             return std::min(saturating_add(now, terms_.refresh_timeout()), valid_until());
         }
-        return std::min(
-            saturating_add(now, terms_.operation_timeout),
-            phase_ == Phase::releasing ? release_.ends_at(terms_.operation_timeout) : try_.deadline);
+        return std::min(saturating_add(now, terms_.operation_timeout),
+                        phase_ == Phase::releasing ? release_.ends_at() : try_.deadline);
     }
 
     [[nodiscard]] bool check_invariants() const {

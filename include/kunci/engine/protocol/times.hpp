@@ -192,6 +192,30 @@ inline constexpr Duration shortest_pause_in_grace = 10ms;
 /// How long a reply to `INFO server` is recent enough to justify refusing locks.
 inline constexpr Duration fresh_identity = 250ms;
 
+// ---- releases in the background ----------------------------------------------------------------------------
+
+/// The bounds of the pause between two attempts of one release. What comes late is most often not very late.
+inline constexpr Duration shortest_release_pause = 50ms;
+inline constexpr Duration longest_release_pause = 1s;
+/// A command that has not reached the server after this time never will. A proxy's kernel gives up on a silent link
+/// after a minute, and a server soon executes what it has received. It counts from a reply, which shows that the server
+/// is working. Promise 4 states it.
+inline constexpr Duration latest_arrival = 90s;
+inline constexpr Duration longest_pause_of_silent_node = 100ms;  ///< Between two releases to it.
+inline constexpr Duration shortest_stall =
+    500ms;  ///< A far node looks silent between its replies, but not so long.
+/// A try soon checks whether a withheld acquire may go, because another node may hang by now.
+inline constexpr Duration pause_of_withheld_acquire = 10ms;
+/// The least time of a client's last round. It gets no more after a reply if no lease can lock other clients out.
+inline constexpr Duration shortest_last_round = 50ms;
+inline constexpr Duration longest_last_wait =
+    5s;  ///< Of an event loop for its releases, however many there are.
+
+static_assert(shortest_release_pause <= longest_release_pause && longest_release_pause < latest_arrival);
+static_assert(longest_pause_of_silent_node < shortest_stall);  // a node that is back shows it within a stall
+static_assert(pause_of_withheld_acquire < shortest_quorum_try);
+static_assert(longest_background_timeout <= longest_last_wait);  // a hung server gets its whole timeout
+
 // ---- queries -----------------------------------------------------------------------------------------------
 
 /// How long the other nodes get once a quorum has told the holders. One of them may have the queue.

@@ -41,9 +41,8 @@ class Vote {
         return LeaseTry::granted;
     }
 
-    /// The result of the release, or `pending`. `awaits_all`: no slow node is left out.
-    [[nodiscard]] virtual LeaseRelease result_of_release(const LeaseNodes& nodes, bool /*awaits_all*/,
-                                                         TimePoint /*now*/) {
+    /// The result of the release, or `pending`.
+    [[nodiscard]] virtual LeaseRelease result_of_release(const LeaseNodes& nodes, TimePoint /*now*/) {
         const LeaseNode& node = nodes.front();
         if (!node.answered()) return LeaseRelease::pending;
         if (node.key.is(KeyRecord::KeyState::released)) return LeaseRelease::released;
@@ -55,8 +54,6 @@ class Vote {
         return nodes.front().exchange.verdict();
     }
 
-    /// Whether the keys that this lease may have left can keep the lock from other clients.
-    [[nodiscard]] virtual bool may_lock_others_out(const LeaseNodes& /*nodes*/) const { return true; }
     /// Whether the release of this lease may free the lock for other waiters.
     [[nodiscard]] virtual bool may_free_the_lock() const { return true; }
 

@@ -10,7 +10,6 @@
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/release/owed_releases.hpp>
-#include <kunci/engine/protocol/release/release_queue.hpp>
 #include <kunci/engine/tasks/lines.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/time.hpp>
@@ -27,8 +26,8 @@
 
 namespace kunci::detail::tasks {
 
-/// The task that sends the releases for which no caller waits. It holds the `protocol::OwedReleases`, and runs a
-/// `protocol::ReleaseQueue` while there are any. Thread-safe, except where it says otherwise.
+/// The task that sends the releases for which no caller waits. It runs while the `protocol::OwedReleases` are not
+/// empty. Thread-safe, except where it says otherwise.
 class BackgroundReleaser final {
   public:
     /// Awaits the releases of one key that some nodes have not answered, but no later ones. For use by one task.
@@ -39,7 +38,7 @@ class BackgroundReleaser final {
             : releaser_{releaser}, waker_{waker}, key_{key}, nodes_{nodes} {
             const std::lock_guard lock{releaser_.mutex_};
             additions_ = releaser_.owed_.additions();
-            batches_ = releaser_.batches_;
+            steps_ = releaser_.steps_;
             next_ = std::exchange(releaser_.followers_, this);
         }
         Follower(const Follower&) = delete;
@@ -69,20 +68,20 @@ class BackgroundReleaser final {
         const NodeSet nodes_;
         Follower* next_;
         std::uint64_t additions_;
-        std::uint64_t batches_;  // a failure in one of these is older than the follower
+        std::uint64_t steps_;  // a failure before the next one is older than the follower
         bool has_failed_ = false;
     };
 
     /// `timeout`: for one command. One of `lines` hears when its lock may be free. All references
     /// must outlive this.
     BackgroundReleaser(Pump& pump, const Clock& clock, Lines& lines, std::size_t nodes, Duration timeout)
-        : pump_{pump}, clock_{clock}, lines_{lines}, queue_{nodes, timeout}, owed_{timeout} {}
+        : pump_{pump}, clock_{clock}, lines_{lines}, owed_{nodes, timeout} {}
 
     /// See `protocol::OwedReleases::add`.
     void take(protocol::Lease&& lease, protocol::HolderIs holder) noexcept {
         try {
             const std::lock_guard lock{mutex_};
-            if (!owed_.add(std::move(lease), holder, clock_.now())) return;
+            owed_.add(std::move(lease), holder, clock_.now());
             if (Scheduler* simulation = Scheduler::current()) simulation->note_owed_releases(owed_.size());
             has_unfinished_ = true;
             if (!is_running_) pump_.start();
@@ -95,7 +94,7 @@ class BackgroundReleaser final {
     /// Takes no mutex.
     [[nodiscard]] bool has_unfinished() const { return has_unfinished_; }
 
-    /// See `protocol::ReleaseQueue::backlogged_nodes`. Takes no mutex.
+    /// See `protocol::OwedReleases::backlogged_nodes`. Takes no mutex.
     [[nodiscard]] NodeSet backlogged_nodes() const { return backlogged_.load(std::memory_order_relaxed); }
 
     /// See `protocol::OwedReleases::owed_on`.
@@ -105,7 +104,7 @@ class BackgroundReleaser final {
         return owed_.owed_on(key);
     }
 
-    /// See `protocol::ReleaseQueue::put_first`.
+    /// See `protocol::OwedReleases::put_first`.
     void put_first(std::string_view key, NodeSet nodes) {
         if (!owed_on(key).meets(nodes)) return;
         const std::lock_guard lock{mutex_};
@@ -121,13 +120,13 @@ class BackgroundReleaser final {
         return owed_.writers_on(node, key);
     }
 
-    /// See `protocol::ReleaseQueue::note_failover`.
+    /// See `protocol::OwedReleases::retry_now`.
     void retry_now() noexcept {
         wants_retry_ = true;
         pump_.signal();
     }
 
-    /// Gives the unfinished releases their last round. See `protocol::ReleaseQueue::stop`.
+    /// Gives the unfinished releases their last round. See `protocol::OwedReleases::stop`.
     void stop() noexcept {
         const std::lock_guard lock{mutex_};
         if (!is_running_ || stopped_at_) return;
@@ -146,10 +145,11 @@ class BackgroundReleaser final {
 
     /// After the end, another thread may run the task at once. So the caller must touch nothing more.
     [[nodiscard]] std::optional<TimePoint> advance() try {
-        while (begin_batch()) {
-            if (pump_.drive(*this)) return queue_.wake_at();
-            if (const auto until = queue_.rest()) return until;
-        }
+        begin_step();
+        const bool has_requests = pump_.drive(*this);
+        const std::lock_guard lock{mutex_};
+        if (has_requests || owed_.has_work(clock_.now())) return owed_.wake_at();
+        become_idle();
         return std::nullopt;
     } catch (...) {
         if (!is_stopping()) throw;
@@ -161,106 +161,84 @@ class BackgroundReleaser final {
     void give_up() noexcept {
         pump_.forget();
         const std::lock_guard lock{mutex_};
-        static_cast<void>(owed_.take_new());
         become_idle();
     }
 
-    // See `protocol::ReleaseQueue`.
+    // See `protocol::OwedReleases`.
     [[nodiscard]] bool is_urgent() const {
         const std::lock_guard lock{mutex_};
-        return owed_.has_new() || queue_.is_urgent();
+        return owed_.is_urgent();
     }
-    [[nodiscard]] TimePoint freed_at() const { return queue_.freed_at(); }
+    [[nodiscard]] TimePoint freed_at() const { return owed_.freed_at(); }
     void hurry() {
-        queue_.hurry();
+        const std::lock_guard lock{mutex_};
+        owed_.hurry();
         retry_now();
     }
 
   private:
     friend Pump;
 
-    /// Returns false if there is no work. The queue hears of a stop only here, so that its last round is whole.
-    [[nodiscard]] bool begin_batch() noexcept {
-        if (wants_retry_.exchange(false)) queue_.note_failover(clock_.now());
+    /// Wishes take effect only here, after the outcomes that were ready. So a request that has failed meanwhile is
+    /// repeated, too.
+    void begin_step() noexcept {
         const std::lock_guard lock{mutex_};
-        if (stopped_at_) queue_.stop(*stopped_at_, ends_by_);
-        if (!queue_.begin_batch(owed_.take_new(), clock_.now())) {
-            become_idle();
-            return false;
-        }
-        ++batches_;
-        note_finished();
-        for (const std::string& key : wanted_keys_) {
-            KUNCI_ASSERT(!queue_.has_finished());  // `owed_` would point to leases that have left the queue
-            owed_.for_each_owed_on(key, wanted_nodes_, [this](protocol::ReleaseQueue::Entry& entry) {
-                queue_.put_first(entry, wanted_nodes_, clock_.now());
-            });
-        }
+        const TimePoint now = clock_.now();
+        ++steps_;
+        if (wants_retry_.exchange(false)) owed_.retry_now(now);
+        if (stopped_at_ && !owed_.is_stopping()) owed_.stop(*stopped_at_, ends_by_, now);
+        for (const std::string& key : wanted_keys_) owed_.put_first(key, wanted_nodes_, now);
         wanted_keys_.clear();
         wanted_nodes_ = {};
-        return true;
-    }
-
-    void note_finished() {
-        KUNCI_ASSERT(is_locked(mutex_));
-        for (const auto& [position, lease] : queue_.take_finished()) {
-            owed_.finish(lease);
-            tell_followers(lease, {});
-        }
-    }
-
-    /// `failed_on`: where the release of `lease` has just failed.
-    void tell_followers(const protocol::Lease& lease, NodeSet failed_on) {
-        KUNCI_ASSERT(is_locked(mutex_));
-        for (Follower* each = followers_; each != nullptr; each = each->next_) {
-            if (each->key_ != lease.key().view()) continue;
-            each->has_failed_ |= each->batches_ < batches_ && each->nodes_.meets(failed_on);
-            each->waker_.signal();
-        }
     }
 
     /// After a last round, the keys are left to expire.
     void become_idle() noexcept {
         KUNCI_ASSERT(is_locked(mutex_));
-        owed_.finish_all();
-        queue_.start_anew();
+        owed_.clear();
         backlogged_.store({}, std::memory_order_relaxed);
         stopped_at_.reset();
         has_unfinished_ = is_running_ = false;
+        wake_followers();
+    }
+
+    void wake_followers() const noexcept {
         for (Follower* each = followers_; each != nullptr; each = each->next_) each->waker_.signal();
     }
 
-    void publish_backlog(TimePoint now) noexcept {
-        backlogged_.store(queue_.backlogged_nodes(now), std::memory_order_relaxed);
-    }
-
-    // ---- the queue as the pump needs it -----------------------------------------------------------------
+    // ---- the releases as the pump needs them ------------------------------------------------------------
 
     [[nodiscard]] std::optional<protocol::Request> next_request(TimePoint now) {
-        auto request = queue_.next_request(now);
-        publish_backlog(now);
-        if (queue_.has_finished()) {
-            const std::lock_guard lock{mutex_};
-            note_finished();
-        }
+        const std::lock_guard lock{mutex_};
+        const std::size_t before = owed_.size();
+        auto request = owed_.next_request(now);
+        if (owed_.size() < before) wake_followers();  // some have expired
+        backlogged_.store(owed_.backlogged_nodes(now), std::memory_order_relaxed);
         return request;
     }
     void on_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
-        const protocol::ReleaseQueue::Progress progress = queue_.on_outcome(node, id, outcome, now);
-        publish_backlog(now);
-        if (progress.lease == nullptr) return;
-        if (progress.may_be_free) lines_.note_background_release(progress.lease->key().view());
-        const std::lock_guard lock{mutex_};
-        owed_.note_outcome(*progress.lease);
-        tell_followers(*progress.lease, progress.has_failed ? NodeSet::of(node) : NodeSet{});
+        std::unique_lock lock{mutex_};
+        const auto [lease, may_be_free, has_failed] = owed_.on_outcome(node, id, outcome, now);
+        for (Follower* each = followers_; each != nullptr; each = each->next_) {
+            if (each->key_ != lease->key) continue;
+            each->has_failed_ |= has_failed && each->steps_ < steps_ && each->nodes_.has(node);
+            each->waker_.signal();
+        }
+        lock.unlock();  // the mutex of the lines comes first
+        if (may_be_free) lines_.note_background_release(lease->key);
     }
-    [[nodiscard]] bool awaits_outcomes() const { return queue_.awaits_outcomes(clock_.now()); }
-    void forget_requests() { queue_.forget_requests(); }
+    [[nodiscard]] bool awaits_outcomes() const {
+        const std::lock_guard lock{mutex_};
+        return owed_.has_work(clock_.now());
+    }
+    void forget_requests() {
+        const std::lock_guard lock{mutex_};
+        owed_.forget_requests();
+    }
 
     Pump& pump_;
     const Clock& clock_;
     Lines& lines_;
-    protocol::ReleaseQueue queue_;
     std::atomic<bool> wants_retry_{false};
     std::atomic<Deadline> ends_by_{Deadline::max()};
     std::atomic<NodeSet> backlogged_{};  // Relaxed: an old value sends or withholds one more acquire.
@@ -268,9 +246,9 @@ class BackgroundReleaser final {
     mutable std::mutex mutex_;  // guards all that follows
     protocol::OwedReleases owed_;
     Follower* followers_ = nullptr;
-    std::vector<std::string> wanted_keys_;  // for the next batch
+    std::vector<std::string> wanted_keys_;  // for the next step
     NodeSet wanted_nodes_;
-    std::uint64_t batches_ = 0;
+    std::uint64_t steps_ = 0;
     std::optional<TimePoint> stopped_at_;
     bool is_running_ = false;
     std::atomic<bool> has_unfinished_{false};  // may be read without the mutex

@@ -117,7 +117,7 @@ class GuardRelease final : public Release {
   private:
     protocol::Lease begin_lease() override {
         protocol::Lease lease = keeper_.tenure()->begin_release();
-        lease.release(plain_.sent_at, plain_.deadline, false);
+        lease.release(plain_.sent_at, plain_.deadline);
         return lease;
     }
 

@@ -11,9 +11,12 @@ namespace {
 namespace protocol = kunci::detail::protocol;
 using namespace std::chrono_literals;
 
+constexpr TimePoint sent_into_window{1h};
+
 /// Answers as many commands as the window holds, while it is kept full.
 void answer_a_window(protocol::SendWindow& window, Duration took) {
-    for (std::size_t left = window.size(); left > 0; --left) window.note_answer(took, window.size());
+    for (std::size_t left = window.size(); left > 0; --left)
+        window.note_answer(sent_into_window, sent_into_window + took, window.size());
 }
 
 TEST(SendWindow, doubles_with_each_round_trip_however_distant_the_server_is) {
@@ -25,7 +28,7 @@ TEST(SendWindow, doubles_with_each_round_trip_however_distant_the_server_is) {
 TEST(SendWindow, falls_back_to_one_when_answers_queue_up_or_stay_away) {
     protocol::SendWindow window{10ms};
     for (int round = 0; round < 8; ++round) answer_a_window(window, 1ms);
-    window.note_silence();
+    window.note_silence(sent_into_window);
     EXPECT_EQ(window.size(), 128U);
     answer_a_window(window, 13ms);
     EXPECT_EQ(window.size(), 1U);
@@ -33,8 +36,25 @@ TEST(SendWindow, falls_back_to_one_when_answers_queue_up_or_stay_away) {
 
 TEST(SendWindow, does_not_grow_while_it_is_hardly_used) {
     protocol::SendWindow window{10ms};
-    for (int i = 0; i < 100; ++i) window.note_answer(1ms, 1);
+    for (int i = 0; i < 100; ++i) window.note_answer(sent_into_window, sent_into_window + 1ms, 1);
     EXPECT_EQ(window.size(), 3U);
+}
+
+TEST(SendWindow, is_never_smaller_than_its_least_size) {
+    protocol::SendWindow window{10ms, 64};
+    window.note_silence(sent_into_window);
+    EXPECT_EQ(window.size(), 64U);
+}
+
+TEST(SendWindow, is_silent_from_a_command_during_which_no_reply_came_until_the_next_reply) {
+    protocol::SendWindow window{10ms};
+    window.note_answer(sent_into_window, sent_into_window + 6ms, 1);
+    window.note_silence(sent_into_window + 5ms);
+    EXPECT_FALSE(window.is_silent());
+    window.note_silence(sent_into_window + 7ms);
+    EXPECT_TRUE(window.is_silent());
+    window.note_answer(sent_into_window, sent_into_window + 1s, 1);
+    EXPECT_FALSE(window.is_silent());
 }
 
 }  // namespace

@@ -1,11 +1,11 @@
 // What the release of a Redlock costs if the acquire on its third node was not awaited.
 #include <kunci/engine/protocol/tokens.hpp>
 
+#include "support/background_script.hpp"
 #include "support/lease_script.hpp"
 
 #include <gtest/gtest.h>
 
-#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <functional>
@@ -37,16 +37,13 @@ void reply_late(const Request& acquire, const Outcome& outcome) {
 
 /// Releases as the background does, and returns the number of requests. None finds a key. `in_flight` is called with
 /// the number of each request, before its reply.
-std::size_t releases_of(LeaseScript& s, const std::function<void(std::size_t)>& in_flight = nullptr) {
-    s.lease.release(s.now, s.now + three_nodes.ttl, true);
+std::size_t releases_of(const LeaseScript& s, const std::function<void(std::size_t)>& in_flight = nullptr) {
     std::size_t count = 0;
-    while (s.lease.phase() == LeasePhase::releasing) {
-        s.now = std::max(s.now, s.lease.wake_at());
-        const Request request = s.request();
+    test::BackgroundScript{s}.run_to_the_end([&](const Request&) {
         ++count;
         if (in_flight) in_flight(count);
-        s.answer(request, LeaseScript::integer(0));
-    }
+        return LeaseScript::integer(0);
+    });
     return count;
 }
 
@@ -60,8 +57,9 @@ TEST(LateRepliesTest, without_one_the_release_gets_follow_ups_for_a_ttl) {
 }
 
 TEST(LateRepliesTest, a_refusal_leaves_one_release_and_none_where_the_try_was_refused_in_time) {
-    for (const Outcome& late :
-         {LeaseScript::taken(), LeaseScript::claim_refused(9), LeaseScript::no_script()}) {
+    for (const Outcome& late : {LeaseScript::taken(), LeaseScript::claim_refused(9), LeaseScript::no_script(),
+                                LeaseScript::error("OOM command not allowed"),
+                                LeaseScript::error("MISCONF Errors writing to the AOF file")}) {
         LeaseScript s{three_nodes};
         const Request acquire = try_without_far_node(s, LeaseScript::taken());
         EXPECT_EQ(releases_of(s, [&](std::size_t) { reply_late(acquire, late); }), 1U);
@@ -82,7 +80,7 @@ TEST(LateRepliesTest, a_grant_needs_a_release_that_is_sent_after_it) {
 TEST(LateRepliesTest, after_a_grant_the_release_is_repeated_until_it_is_answered) {
     LeaseScript s{three_nodes};
     reply_late(try_without_far_node(s, LeaseScript::taken()), LeaseScript::ok());
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     s.answer(s.request(), LeaseScript::unreachable());
     ASSERT_TRUE(s.lease.owes_a_release(HolderIs::unaware));
     EXPECT_EQ(releases_of(s), 1U);

@@ -138,7 +138,7 @@ TEST_F(EarlyClaim, leaves_no_follow_up_if_the_release_overtakes_that_refresh) {
     s_.lease.forget_requests();
     static_cast<void>(next());
     s_.lease.forget_requests();
-    s_.lease.release(s_.now, s_.now + 1s, false);
+    s_.lease.release(s_.now, s_.now + 1s);
     for (const Request& each : s_.requests()) s_.answer(each, LeaseScript::integer(1));
     EXPECT_FALSE(s_.lease.owes_a_release(HolderIs::gone));
 }
@@ -193,7 +193,7 @@ TEST_F(EarlyClaim, does_not_hide_that_the_quorum_had_gone_before_it) {
     s_.answer(confirmations[0], extended());
     s_.answer(confirmations[1], missing());
     EXPECT_EQ(s_.lease.phase(), LeasePhase::lost) << "a rival may have had the last two nodes meanwhile";
-    s_.lease.release(s_.now, s_.now + 1s, false);
+    s_.lease.release(s_.now, s_.now + 1s);
     for (const Request& each : s_.requests()) s_.answer(each, LeaseScript::integer(each.node == 1 ? 0 : 1));
     EXPECT_EQ(s_.lease.release_state(), LeaseRelease::not_ours);
 }

@@ -1,5 +1,6 @@
 #include <kunci/engine/protocol/release/owed_releases.hpp>
 
+#include "support/background_script.hpp"
 #include "support/lease_script.hpp"
 
 #include <gtest/gtest.h>
@@ -15,6 +16,7 @@
 namespace kunci::detail::protocol::owed_releases_test {
 
 using namespace std::chrono_literals;
+using test::BackgroundScript;
 using test::LeaseScript;
 
 constexpr TimePoint origin{1h};
@@ -45,7 +47,7 @@ Lease held(std::size_t nodes = 1) {
 
 Lease released(const Replies& replies) {
     Lease lease = held(replies.size());
-    lease.release(origin, origin, false);
+    lease.release(origin, origin);
     return answered(std::move(lease), replies);
 }
 
@@ -91,14 +93,12 @@ TEST(OwedReleasesTest,
     const auto released_in_background = [](const Outcome& on_second_node, HolderIs holder) {
         Lease lease = tried({LeaseScript::ok(), LeaseScript::ok(), std::nullopt});
         lease.forget_requests();
-        lease.release(origin, origin, false);
-        OwedReleases owed{1s};
-        owed.add(answered(lease, {LeaseScript::unreachable(), on_second_node, LeaseScript::unreachable()}),
-                 holder, origin);
-        Lease copy = owed.take_new().begin()->second;
-        std::vector<NodeIndex> nodes;
-        while (const auto request = copy.next_request(origin)) nodes.push_back(request->node);
-        return nodes;
+        lease.release(origin, origin);
+        BackgroundScript background{3};
+        background.add(
+            answered(lease, {LeaseScript::unreachable(), on_second_node, LeaseScript::unreachable()}),
+            holder);
+        return background.asked_nodes();
     };
     using Nodes = std::vector<NodeIndex>;
     EXPECT_EQ(released_in_background(LeaseScript::unreachable(), HolderIs::there), Nodes{2});
@@ -106,46 +106,33 @@ TEST(OwedReleasesTest,
     EXPECT_EQ(released_in_background(LeaseScript::unreachable(), HolderIs::gone), (Nodes{0, 1, 2}));
 }
 
-TEST(OwedReleasesTest, a_lease_is_handed_over_once_and_released_for_one_ttl) {
-    OwedReleases owed{1s};
-    ASSERT_TRUE(owed.add(refreshing(), HolderIs::gone, origin));
-    Lease lease = owed.take_new().begin()->second;
-    EXPECT_TRUE(owed.take_new().empty());
-    TimePoint last = origin;
-    while (lease.phase() == LeasePhase::releasing) {
-        last = lease.wake_at();
-        lease.on_outcome(0, lease.next_request(last).value().id, LeaseScript::unreachable(), last);
-    }
-    EXPECT_EQ(last, origin + lease.terms().ttl);
-    EXPECT_EQ(owed.size(), 1U);
-    owed.finish(lease);
-    EXPECT_EQ(owed.size(), 0U);
-}
-
 TEST(OwedReleasesTest, a_lease_that_comes_again_is_ignored_for_one_timeout) {
-    OwedReleases owed{1s};
-    EXPECT_TRUE(owed.add(held(), HolderIs::gone, origin));
-    EXPECT_FALSE(owed.add(held(), HolderIs::gone, origin + 999ms));
-    EXPECT_TRUE(owed.add(held(), HolderIs::gone, origin + 1s));
-    EXPECT_FALSE(owed.add(held(), HolderIs::gone, origin + 1001ms));
-    EXPECT_EQ(owed.take_new().size(), 2U);
-    owed.finish_all();
-    EXPECT_TRUE(owed.add(held(), HolderIs::gone, origin + 1001ms));
+    OwedReleases owed{1, 1s};
+    const auto size_after = [&](Duration time) {
+        owed.add(held(), HolderIs::gone, origin + time);
+        return owed.size();
+    };
+    EXPECT_EQ(size_after(0ms), 1U);
+    EXPECT_EQ(size_after(999ms), 1U);
+    EXPECT_EQ(size_after(1s), 2U);
+    EXPECT_EQ(size_after(1001ms), 2U);
+    owed.clear();
+    EXPECT_EQ(size_after(1001ms), 1U);
 }
 
 TEST(OwedReleasesTest, a_lease_that_knows_something_new_is_no_duplicate) {
     const Outcome ok = LeaseScript::ok();
-    OwedReleases owed{1s};
-    EXPECT_TRUE(owed.add(held(3), HolderIs::gone, origin));
-    EXPECT_TRUE(owed.add(tried({ok, ok, LeaseScript::taken()}), HolderIs::gone, origin));
-    EXPECT_TRUE(owed.add(tried({ok, ok, std::nullopt}), HolderIs::gone, origin));
+    OwedReleases owed{3, 1s};
+    owed.add(held(3), HolderIs::gone, origin);
+    owed.add(tried({ok, ok, LeaseScript::taken()}), HolderIs::gone, origin);
+    owed.add(tried({ok, ok, std::nullopt}), HolderIs::gone, origin);
+    EXPECT_EQ(owed.additions(), 3U);
 }
 
 TEST(OwedReleasesTest, names_the_nodes_that_may_have_this_key_from_an_earlier_lease) {
-    using kunci::detail::NodeSet;
     const Outcome ok = LeaseScript::ok();
     const Outcome taken = LeaseScript::taken();
-    OwedReleases owed{1s};
+    OwedReleases owed{3, 1s};
     for (const char* key : {"j", "kk"}) owed.add(tried({ok, ok, ok}, key), HolderIs::gone, origin);
     owed.add(tried({ok, taken, taken}, "k", "earlier"), HolderIs::unaware, origin);
     const auto until_then = owed.additions();
@@ -154,34 +141,20 @@ TEST(OwedReleasesTest, names_the_nodes_that_may_have_this_key_from_an_earlier_le
     EXPECT_EQ(owed.owed_on("lock:k", until_then), NodeSet::of(0));
 }
 
-TEST(OwedReleasesTest, finds_the_leases_of_a_key_that_some_nodes_have_yet_to_answer) {
-    const Outcome ok = LeaseScript::ok();
-    const Outcome taken = LeaseScript::taken();
-    OwedReleases owed{1s};
-    owed.add(tried({ok, taken, taken}, "j", "other key"), HolderIs::unaware, origin);
-    owed.add(tried({ok, taken, taken}, "k", "wanted"), HolderIs::unaware, origin);
-    owed.add(tried({taken, ok, taken}, "k", "other node"), HolderIs::unaware, origin);
-    const ReleaseSchedule::Leases in_the_queue = owed.take_new();
-    std::vector<std::string_view> tokens;
-    owed.for_each_owed_on("lock:k", kunci::detail::NodeSet::of(0),
-                          [&](const ReleaseSchedule::Entry& each) { tokens.push_back(each.second.token()); });
-    EXPECT_EQ(tokens, std::vector<std::string_view>{"wanted"});
-}
-
 TEST(OwedReleasesTest, a_lease_with_only_follow_ups_is_in_the_way_of_nobody) {
-    OwedReleases owed{1s};
-    owed.add(tried({LeaseScript::maybe_executed()}), HolderIs::unaware, origin);
-    const Lease lease = owed.take_new().begin()->second;
-    owed.note_outcome(answered(lease, {LeaseScript::unreachable()}));
-    EXPECT_FALSE(owed.owed_on("lock:k").empty());
-    owed.note_outcome(answered(lease, {LeaseScript::integer(0)}));
-    EXPECT_TRUE(owed.owed_on("lock:k").empty());
-    EXPECT_EQ(owed.size(), 1U);
+    BackgroundScript background;
+    background.add(tried({LeaseScript::maybe_executed()}), HolderIs::unaware);
+    background.run(BackgroundScript::always(LeaseScript::unreachable()));
+    EXPECT_FALSE(background.owed.owed_on("lock:k").empty());
+    background.now = background.owed.wake_at();
+    background.run(BackgroundScript::always(LeaseScript::integer(0)));
+    EXPECT_TRUE(background.owed.owed_on("lock:k").empty());
+    EXPECT_EQ(background.owed.size(), 1U);
 }
 
 TEST(OwedReleasesTest, names_the_writers_that_one_node_may_still_have) {
     const Outcome taken = LeaseScript::taken();
-    OwedReleases owed{1s};
+    OwedReleases owed{3, 1s};
     owed.add(tried({LeaseScript::ok(), taken, taken}, "k", "minority"), HolderIs::unaware, origin);
     EXPECT_EQ(owed.writers_on(0, "lock:k"), std::vector{scripts::holder_digest("minority")});
     EXPECT_TRUE(owed.writers_on(1, "lock:k").empty());
@@ -192,10 +165,9 @@ TEST(OwedReleasesTest, hold_at_least_applies_unless_the_caller_never_got_the_loc
     for (const HolderIs holder : {HolderIs::gone, HolderIs::unaware}) {
         LeaseScript script{{.hold_at_least = 5s}};
         script.acquire();
-        OwedReleases owed{1s};
-        owed.add(std::move(script.lease), holder, origin);
-        const auto line =
-            test::line_of(owed.take_new().begin()->second.next_request(origin + 1s).value().command);
+        BackgroundScript background{script, holder};
+        background.now += 1s;
+        const auto line = test::line_of(background.requests().at(0).command);
         EXPECT_TRUE(line.ends_with(holder == HolderIs::gone ? " token 4000" : " token")) << line;
     }
 }

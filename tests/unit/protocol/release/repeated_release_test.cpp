@@ -77,7 +77,7 @@ TEST_F(RepeatedRelease, by_a_client_with_another_order_of_nodes_reports_no_loss_
 TEST(ReleaseOfARedlock, awaits_the_last_node_if_another_has_lost_its_key) {
     LeaseScript s{{.nodes = 3}};
     s.acquire();
-    s.lease.release(s.now, s.now + 1s, false);
+    s.lease.release(s.now, s.now + 1s);
     const std::vector<Request> requests = s.requests();
     s.answer(requests.at(0), LeaseScript::integer(1));
     s.answer(requests.at(1), LeaseScript::integer(0));

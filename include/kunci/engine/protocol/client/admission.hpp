@@ -65,13 +65,10 @@ class Admission {
         Node& node = nodes_[command.node];
         if (outcome.has_reply()) {
             if (is_distance(node, now - command.at, awaiting)) node.window.forget_quickest();
-            node.window.note_answer(now - command.at, awaiting);
-            node.replied_at = now;
-            node.is_silent = false;
+            node.window.note_answer(command.at, now, awaiting);
             node.newest_answered = std::max(node.newest_answered, command.at);
         } else if (now >= command.deadline) {
-            node.window.note_silence();
-            node.is_silent |= node.replied_at <= command.at;
+            node.window.note_silence(command.at);
             // One server replies in order. So if a later command has got its reply, this one went elsewhere.
             if (node.newest_answered > command.at && outcome.fault().code != Errc::not_sent_in_time)
                 node.partly_silent_until = saturating_add(now, timeout_);
@@ -84,7 +81,7 @@ class Admission {
         std::size_t replying = 0;
         std::size_t with_room = 0;
         for (const Node& each : nodes_) {
-            if (each.is_silent) continue;
+            if (each.window.is_silent()) continue;
             ++replying;
             if (awaiting < room_of(each)) ++with_room;
         }
@@ -99,9 +96,10 @@ class Admission {
     [[nodiscard]] TimePoint replied_at() const {
         TimePoint latest = TimePoint::min();
         for (const Node& node : nodes_) {
-            const auto since = algo::count_if(
-                nodes_, [&](const Node& other) { return other.replied_at >= node.replied_at; });
-            if (since >= quorum_of(nodes_.size())) latest = std::max(latest, node.replied_at);
+            const TimePoint at = node.window.replied_at();
+            const auto since =
+                algo::count_if(nodes_, [&](const Node& other) { return other.window.replied_at() >= at; });
+            if (since >= quorum_of(nodes_.size())) latest = std::max(latest, at);
         }
         return latest;
     }
@@ -111,14 +109,12 @@ class Admission {
 
     struct Node {
         SendWindow window;
-        TimePoint replied_at = TimePoint::min();
         TimePoint newest_answered = TimePoint::min();  // when that command was sent
         TimePoint partly_silent_until = TimePoint::min();
-        bool is_silent = false;  // it has replied to nothing during the whole time of a command
     };
 
     [[nodiscard]] std::size_t room_of(const Node& node) const {
-        if (is_hurried_ || node.replied_at < node.partly_silent_until) return SendWindow::in_a_hurry;
+        if (is_hurried_ || node.window.replied_at() < node.partly_silent_until) return SendWindow::in_a_hurry;
         return std::min(node.window.size(), most);
     }
 

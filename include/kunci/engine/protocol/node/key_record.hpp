@@ -136,11 +136,16 @@ class KeyRecord {
     /// Like `may_exist`, but false for a key that is only assumed, because a token does not say which nodes have it.
     [[nodiscard]] bool is_likely() const { return (is(KeyState::ours) && !is_assumed_) || acquire_pending(); }
 
+    /// Whether no acquire was executed, or can be: it was withheld, was not sent, or was turned away.
+    [[nodiscard]] bool was_never_reached() const { return is(KeyState::unknown) && !may_revive(); }
+
     /// Whether the background must release the key. It must watch for a late command in any case. A key that
     /// may exist is left to the holder if `holder_will_release`.
     [[nodiscard]] bool is_owed_a_release(bool holder_will_release) const {
         return may_revive() || (may_exist() && !holder_will_release);
     }
+
+    friend bool operator==(const KeyRecord&, const KeyRecord&) = default;
 
   private:
     // Call when a reply shows that the key held our token. If that was not known, an unanswered acquire

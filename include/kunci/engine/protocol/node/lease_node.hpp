@@ -8,8 +8,6 @@
 #include <kunci/error.hpp>
 #include <kunci/time.hpp>
 
-#include <algorithm>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -17,42 +15,6 @@
 #include <vector>
 
 namespace kunci::detail::protocol {
-
-/// The backoff between the attempts of a persistent release on one node. The pause doubles each time, up to
-/// the operation timeout and at most one second. It is reset when an outage begins or ends, because commands
-/// that the outage has delayed arrive then.
-class ReleaseBackoff {
-  public:
-    static constexpr Duration shortest = std::chrono::milliseconds{50};
-    static constexpr Duration longest = std::chrono::seconds{1};
-    /// A command that has not reached the server after this time never will. A proxy's kernel gives up on a silent
-    /// link after a minute, and a server soon executes what it has received. The time counts from the first reply,
-    /// which shows that the server is working.
-    static constexpr Duration latest_arrival = std::chrono::seconds{90};
-
-    void restart() { *this = {}; }
-
-    /// Whether the release has been answered, and is repeated only in case an acquire is executed late.
-    [[nodiscard]] bool is_following_up() const { return is_following_up_; }
-
-    /// When the release no longer needs to be repeated.
-    [[nodiscard]] TimePoint ends_at() const { return ends_at_; }
-
-    /// Returns the pause before the next attempt. `answered`: the last attempt got a definite reply.
-    [[nodiscard]] Duration next(bool answered, TimePoint now, Duration operation_timeout) {
-        if (answered != std::exchange(is_following_up_, answered)) {
-            pause_ = shortest;
-            ends_at_ = answered ? saturating_add(now, latest_arrival) : TimePoint::max();
-        }
-        const Duration most = std::clamp(operation_timeout, shortest, longest);
-        return std::exchange(pause_, std::min(pause_ * 2, most));
-    }
-
-  private:
-    Duration pause_ = shortest;
-    TimePoint ends_at_ = TimePoint::max();
-    bool is_following_up_ = false;
-};
 
 /// How an outcome has changed what a held lease knows of its key on a node.
 enum class KeyChange : std::uint8_t {
@@ -85,7 +47,6 @@ struct LeaseNode {
     /// Set while the request that is due or in flight is an extra one: a heartbeat, or an early claim. It is then the
     /// time of the next regular refresh, or `TimePoint::max()` if none is planned.
     std::optional<TimePoint> regular_due;
-    ReleaseBackoff pace;
     bool had_it_last = false;  ///< The node certainly held our token when the release began.
     HandOver hand_over = HandOver::possible;
     /// By its last reply; `TimePoint::min()` if that had no grace. See `Outcome::restart_grace`.
@@ -187,17 +148,10 @@ struct LeaseNode {
         return key.is(KeyRecord::KeyState::released) || key_without_answer().release_pending();
     }
 
-    /// Whether the key may be there, and the node has yet to answer the release.
-    [[nodiscard]] bool is_unreleased() const {
-        return key.may_exist() && !answered() && !pace.is_following_up();
-    }
-
     /// Whether nothing is left to release on this node.
     [[nodiscard]] bool is_clean() const {
         return answered() && exchange.is_definite() && !key.may_exist() && !key.may_revive();
     }
-
-    [[nodiscard]] bool has_remains() const { return key.touched() && !is_clean(); }
 
     /// Raises the time until which the key is certainly ours. The server starts the TTL after we sent the
     /// request, so counting from before we sent it is safe.
@@ -227,13 +181,17 @@ struct LeaseNode {
         late_replies.note_outcome(exchange, key);
     }
 
-    /// Whether to repeat the request at once. An unknown outcome before the deadline means a broken
+    /// Makes the request due again, if that is worth it. An unknown outcome before the deadline means a broken
     /// connection. Most often the server had closed it while it was idle. Every verb is safe to repeat. One
     /// retry is enough to distinguish that case from a failing server.
-    [[nodiscard]] bool worth_repeating(TimePoint now) const {
-        return exchange.said(Verdict::Answer::unknown) && !exchange.verdict().permanent &&
-               exchange.verdict().code != Errc::cancelled && progress != Progress::repeated &&
-               now < exchange.deadline();
+    [[nodiscard]] bool repeats(TimePoint now) {
+        const bool is_worth_it = exchange.said(Verdict::Answer::unknown) && !exchange.verdict().permanent &&
+                                 exchange.verdict().code != Errc::cancelled &&
+                                 progress != Progress::repeated && now < exchange.deadline();
+        if (!is_worth_it) return false;
+        progress = Progress::repeated;
+        due = now;
+        return true;
     }
 };
 

@@ -119,10 +119,8 @@ class QuorumVote final : public Vote {
         return state;
     }
 
-    [[nodiscard]] LeaseRelease result_of_release(const LeaseNodes& nodes, bool awaits_all,
-                                                 TimePoint now) override {
+    [[nodiscard]] LeaseRelease result_of_release(const LeaseNodes& nodes, TimePoint now) override {
         if (all_have_answered(nodes)) return count_releases(nodes, quorum_);
-        if (awaits_all) return LeaseRelease::pending;
         const LeaseRelease result = early_result_of_release(nodes);
         if (result == LeaseRelease::unknown) {
             stragglers_.wait_for_all();
@@ -134,11 +132,6 @@ class QuorumVote final : public Vote {
 
     [[nodiscard]] const Verdict& verdict(const LeaseNodes& nodes) const override {
         return common_verdict_ ? *common_verdict_ : Vote::verdict(nodes);
-    }
-
-    [[nodiscard]] bool may_lock_others_out(const LeaseNodes& nodes) const override {
-        const auto may_have_it = [](const LeaseNode& node) { return node.key.may_exist(); };
-        return algo::count_if(nodes, may_have_it) > nodes.size() - quorum_;
     }
 
     /// False for a failed round: its keys blocked other clients only for a moment.

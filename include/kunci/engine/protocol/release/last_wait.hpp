@@ -1,10 +1,9 @@
 #pragma once
 
-#include <kunci/engine/protocol/release/release_queue.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <chrono>
 
 namespace kunci::detail::protocol {
 
@@ -15,8 +14,6 @@ namespace kunci::detail::protocol {
 /// costs one timeout and a short last try, however many locks it has.
 class LastWait {
   public:
-    static constexpr Duration longest = std::chrono::seconds{5};
-
     /// `timeout`: for one command.
     explicit LastWait(Duration timeout) : timeout_{timeout} {}
 
@@ -34,7 +31,7 @@ class LastWait {
         return now >= ends_at() && last_try_ends_at_ == TimePoint::max();
     }
     void begin_last_try(TimePoint now) {
-        last_try_ends_at_ = saturating_add(now, ReleaseQueue::shortest_last_round);
+        last_try_ends_at_ = saturating_add(now, times::shortest_last_round);
     }
     [[nodiscard]] bool gives_up(TimePoint now) const { return now >= last_try_ends_at_; }
 
@@ -46,7 +43,7 @@ class LastWait {
     /// `TimePoint::max()` unless the wait has begun.
     [[nodiscard]] TimePoint ends_at() const {
         return std::min(saturating_add(std::max(began_, replied_at_), timeout_),
-                        saturating_add(began_, longest));
+                        saturating_add(began_, times::longest_last_wait));
     }
 
   private:

@@ -264,7 +264,7 @@ TEST_F(HandOffTest, a_redlock_gives_back_a_failed_turn_and_returns_later_with_a_
     while (process_.given_back.empty()) waiter.poll(only_queue_node);
     EXPECT_EQ(process_.now, told_at + 50ms) << "the holder claims that node now";
     Lease& spent = process_.given_back[0];
-    spent.release(process_.now, process_.now + 1s, true);
+    spent.release(process_.now, process_.now + 1s);
     EXPECT_EQ(name_of(spent.next_request(process_.now).value().command), "release")
         << "no other turn follows";
     EXPECT_TRUE(process_.left.empty()) << "nor does one by leaving the queue";
@@ -382,7 +382,7 @@ struct Releasing : LeaseScript {
         terms.unprobed = {};
         lease = Lease{LockKey{"lock:", "k"}, "token", terms, 1};
         acquire();
-        lease.release(now, now + 1s, false);
+        lease.release(now, now + 1s);
     }
 
     /// Answers each request with the next of the `replies`. Returns their names.
