@@ -317,6 +317,16 @@ TEST(Redlock, is_got_by_one_of_eight_who_ask_at_once) {
 }
 
 // mike-marcacci/node-redlock#168
+TEST(Redlock, says_busy_after_few_rounds_if_only_a_hung_server_could_decide) {
+    Servers<3> servers;
+    Quorum locks = servers.client(unhurried);
+    servers[1].server.command({"SET", "lock:k", "stranger"});
+    servers[2].server.pause();
+    const std::size_t before = servers[0].server.executed("set");
+    EXPECT_FALSE(locks.try_lock("k").was_free());
+    EXPECT_LE(servers[0].server.executed("set") - before, 10U);
+}
+
 TEST(Redlock, tells_what_each_server_has_said) {
     Servers<3> servers;
     auto locks = servers.client({.operation_timeout = 5s});

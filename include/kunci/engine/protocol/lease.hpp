@@ -282,7 +282,7 @@ class Lease {
     [[nodiscard]] bool tries_in_rounds() const { return quorum_.has_value(); }
     /// Whether the last try was refused although no client got the lock.
     [[nodiscard]] bool vote_was_split() const {
-        return quorum_ && try_state_ == Try::refused && !was_vetoed() && protocol::vote_was_split(nodes_);
+        return quorum_ && try_state_ == Try::refused && quorum_->was_split(nodes_);
     }
     /// Whether the node of a Redlock's queue has refused the last try, whatever the others say.
     [[nodiscard]] bool was_vetoed() const { return quorum_ && quorum_->was_vetoed(); }

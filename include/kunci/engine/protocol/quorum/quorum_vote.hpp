@@ -9,6 +9,7 @@
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/quorum/fencing_vote.hpp>
+#include <kunci/engine/protocol/quorum/split_votes.hpp>
 #include <kunci/engine/protocol/quorum/stragglers.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
 #include <kunci/engine/protocol/refresh/refresh_plan.hpp>
@@ -89,6 +90,15 @@ class QuorumVote final : public Vote {
 
     /// Whether the last try was refused by a veto.
     [[nodiscard]] bool was_vetoed() const { return was_vetoed_; }
+    /// Whether the last try, which was refused, may only have met the rounds of rivals. Keys that stay end the rounds,
+    /// unless a far node has asked for the text of the script, and so has had no time to vote.
+    [[nodiscard]] bool was_split(const LeaseNodes& nodes) const {
+        const auto has_got_text = [](const LeaseNode& node) {
+            return node.exchange.form() == scripts::Form::text;
+        };
+        return !was_vetoed_ && vote_was_split(nodes) &&
+               (!refusing_keys_.stay(nodes) || std::ranges::any_of(nodes, has_got_text));
+    }
 
     [[nodiscard]] TimePoint valid_until(const LeaseNodes& nodes) const override {
         return certain_until(nodes, quorum_);
@@ -113,6 +123,7 @@ class QuorumVote final : public Vote {
                                             ? Stragglers::Worth::older_servers
                                             : worth_of_stragglers(nodes, terms, state, contended);
         if (waits_for_stragglers(nodes, worth, now)) return LeaseTry::pending;
+        if (state == LeaseTry::refused) refusing_keys_.note(nodes);
         stragglers_.note_end(contended);
         stragglers_.forget();
         first_contact_ = false;  // only the first try waits to identify the servers
@@ -288,7 +299,8 @@ class QuorumVote final : public Vote {
     /// replied disagree, so no quorum has decided.
     [[nodiscard]] Stragglers::Worth worth_of_stragglers(const LeaseNodes& nodes, const TryTerms& terms,
                                                         LeaseTry state, bool contended) const {
-        if (contended) return Stragglers::Worth::votes;
+        if (contended)
+            return refusing_keys_.stay(nodes) ? Stragglers::Worth::last_votes : Stragglers::Worth::votes;
         if (state == LeaseTry::failed) return Stragglers::Worth::reasons;
         const std::optional<std::size_t> with_veto = node_with_veto(terms);
         if (state == LeaseTry::granted && with_veto && !nodes[*with_veto].answered())
@@ -337,6 +349,7 @@ class QuorumVote final : public Vote {
     Duration batch_window_;
     TimePoint batch_until_ = TimePoint::min();
     EarlierRounds earlier_rounds_;
+    RefusingKeys refusing_keys_;
     Stragglers stragglers_;
     std::shared_ptr<const Verdict> common_verdict_;
     std::optional<std::size_t> queue_node_;  // set for a reader

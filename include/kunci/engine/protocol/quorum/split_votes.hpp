@@ -1,9 +1,16 @@
 #pragma once
 
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/jitter.hpp>
+#include <kunci/engine/protocol/node/lease_node.hpp>
+#include <kunci/engine/protocol/quorum/stragglers.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
 #include <optional>
 
 namespace kunci::detail::protocol {
@@ -25,10 +32,50 @@ class SplitVotes {
     }
 
   private:
-    // More split votes than this are not chance: another client holds some of the nodes.
+    // More split votes than this are not chance, even if `RefusingKeys` cannot tell.
     static constexpr int most_in_a_row = 16;
 
     int in_a_row_ = 0;
+};
+
+/// Remembers since when the same keys have refused the rounds of an acquire. Each round of a rival has a new token. So
+/// a key that outlasts such a round has split no vote: it is a holder's, or an orphan.
+class RefusingKeys {
+  public:
+    /// Whether each key that refuses this round has outlasted a rival's round.
+    [[nodiscard]] bool stay(const LeaseNodes& nodes) const { return age(nodes) > longest_round; }
+
+    /// Call at the end of a refused round.
+    void note(const LeaseNodes& nodes) {
+        if (age(nodes) > Duration::zero()) return;
+        holders_ = {};
+        std::size_t count = 0;
+        for (const LeaseNode& node : nodes) {
+            if (!node.voted_no()) continue;
+            holders_[count++ % holders_.size()] = node.exchange.verdict().holder;
+            since_ = node.exchange.sent_at();
+        }
+    }
+
+  private:
+    // A rival keeps its keys while it waits for votes, and until its release arrives.
+    static constexpr Duration longest_round = std::chrono::milliseconds{150};
+    static_assert(longest_round > Stragglers::longest_wait_for_votes);
+
+    /// 0 if one of the refusing keys is new, or its reply has no digest.
+    [[nodiscard]] Duration age(const LeaseNodes& nodes) const {
+        TimePoint asked_at = since_;
+        for (const LeaseNode& node : nodes) {
+            if (!node.voted_no()) continue;
+            const std::int64_t holder = node.exchange.verdict().holder;
+            if (holder == 0 || !algo::contains(holders_, holder)) return Duration::zero();
+            asked_at = node.exchange.sent_at();
+        }
+        return asked_at - since_;
+    }
+
+    std::array<std::int64_t, 4> holders_{};
+    TimePoint since_;
 };
 
 }  // namespace kunci::detail::protocol

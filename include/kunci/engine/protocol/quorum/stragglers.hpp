@@ -13,6 +13,9 @@ namespace kunci::detail::protocol {
 /// missing replies are useful.
 class Stragglers {
   public:
+    /// A node that is further away than this cannot decide a vote.
+    static constexpr Duration longest_wait_for_votes = std::chrono::milliseconds{128};
+
     /// `ttl`: of the lease that is operated on.
     explicit Stragglers(Duration ttl) : ttl_{ttl} {}
 
@@ -23,6 +26,7 @@ class Stragglers {
         cleaning_up,    ///< A node that replies in time needs no cleanup in the background.
         refusals,       ///< The same, for a caller that is in no hurry.
         votes,          ///< The other nodes disagree, so these replies may decide the vote.
+        last_votes,     ///< The same, and a single try gets no further round.
         veto,           ///< A try has its quorum, but the node of the queue may know of a waiter.
         older_servers,  ///< A try has its quorum, but only with a server that has just started.
         reasons,        ///< Nodes have failed or lost the key, and the result depends on each node's reply.
@@ -36,7 +40,8 @@ class Stragglers {
     /// Call when a try ends. Each consecutive try with missing votes doubles the next wait for votes: the
     /// stragglers may be too far away for the current wait.
     void note_end(bool votes_were_missing) {
-        doublings_ = votes_were_missing ? std::min(doublings_ + 1, most_doublings) : 0;
+        wait_for_votes_ =
+            votes_were_missing ? std::min(2 * wait_for_votes_, longest_wait_for_votes) : least_wait_for_votes;
     }
 
     /// Cancels the time limit, because the result is undecided again.
@@ -68,7 +73,6 @@ class Stragglers {
     static constexpr Duration wait_for_refusals = std::chrono::milliseconds{10};
     static constexpr Duration wait_for_veto = std::chrono::milliseconds{250};
     static constexpr Duration least_wait_for_votes = std::chrono::milliseconds{1};
-    static constexpr int most_doublings = 7;
 
     [[nodiscard]] Duration extra_wait(Worth worth, TimePoint now) const {
         switch (worth) {
@@ -81,7 +85,9 @@ class Stragglers {
             case Worth::refusals:
                 return std::min(wait_for_refusals, ttl_ / 10);
             case Worth::votes:
-                return least_wait_for_votes * (1 << doublings_);
+                return wait_for_votes_;
+            case Worth::last_votes:
+                return longest_wait_for_votes;
             case Worth::veto:
             case Worth::older_servers:
                 return std::min(wait_for_veto, ttl_ / 10);
@@ -92,7 +98,7 @@ class Stragglers {
     }
 
     Duration ttl_;
-    int doublings_ = 0;
+    Duration wait_for_votes_ = least_wait_for_votes;
     std::optional<TimePoint> begun_;
     std::optional<TimePoint> wait_until_;
 };
