@@ -191,6 +191,24 @@ inline constexpr Duration shortest_quorum_try = 50ms;
 inline constexpr Duration shortest_pause_in_grace = 10ms;
 /// How long a reply to `INFO server` is recent enough to justify refusing locks.
 inline constexpr Duration fresh_identity = 250ms;
+/// The nodes store a fencing token, so a wrong client clock must not push it far ahead of their time.
+inline constexpr Duration fencing_tolerance_of_quorum = 500ms;
+/// The least that `Stragglers` get if their replies are useful. Healthy nodes reply almost together.
+inline constexpr Duration wait_for_stragglers = 100us;
+/// A client waits this long only once, so the time can allow for busy machines. Detecting a wrong
+/// configuration must not depend on luck.
+inline constexpr Duration wait_for_identities = 50ms;
+inline constexpr Duration wait_for_reasons = 50ms;  ///< Only an operation that has met failures pays this.
+/// Enough for the zones of one region. If a node hangs, a turn that comes meanwhile is this much late.
+inline constexpr Duration wait_for_refusals = 10ms;
+inline constexpr Duration wait_for_veto = 250ms;  ///< The node that is awaited may be far away.
+/// The wait for votes doubles between these. A node that is further away cannot decide a vote.
+inline constexpr Duration least_wait_for_votes = 1ms;
+inline constexpr Duration longest_wait_for_votes = 128ms;
+/// A rival keeps its keys while it waits for votes, and until its release arrives.
+inline constexpr Duration longest_round_of_rival = 150ms;
+
+static_assert(longest_round_of_rival > longest_wait_for_votes);
 
 // ---- releases in the background ----------------------------------------------------------------------------
 

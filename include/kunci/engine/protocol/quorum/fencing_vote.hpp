@@ -5,10 +5,10 @@
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 
@@ -27,9 +27,6 @@
 // `tests/stress/simulation/fencing_search.cpp` runs that search on this code.
 
 namespace kunci::detail::protocol {
-
-/// The nodes store the number, so a wrong client clock must not push it far ahead of their time.
-inline constexpr Duration fencing_tolerance_of_quorum = std::chrono::milliseconds{500};
 
 /// Call after a reply to a try. `state` is the result of the vote on the lock itself. Returns false if a
 /// quorum has granted the lock but does not agree on the number yet. Then the nodes with a lower number are

@@ -13,6 +13,7 @@
 #include <kunci/engine/protocol/quorum/stragglers.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
 #include <kunci/engine/protocol/refresh/refresh_plan.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/engine/protocol/vote.hpp>
 #include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/engine/token_state/key_on_nodes.hpp>
@@ -249,7 +250,7 @@ class QuorumVote final : public Vote {
         }
     }
 
-    [[nodiscard]] Duration fencing_tolerance() const override { return fencing_tolerance_of_quorum; }
+    [[nodiscard]] Duration fencing_tolerance() const override { return times::fencing_tolerance_of_quorum; }
 
   private:
     [[nodiscard]] static bool has_later_key(const LeaseNode& node) {

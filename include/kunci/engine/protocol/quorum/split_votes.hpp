@@ -3,12 +3,11 @@
 #include <kunci/detail/algo.hpp>
 #include <kunci/detail/jitter.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
-#include <kunci/engine/protocol/quorum/stragglers.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <array>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -43,7 +42,9 @@ class SplitVotes {
 class RefusingKeys {
   public:
     /// Whether each key that refuses this round has outlasted a rival's round.
-    [[nodiscard]] bool stay(const LeaseNodes& nodes) const { return age(nodes) > longest_round; }
+    [[nodiscard]] bool stay(const LeaseNodes& nodes) const {
+        return age(nodes) > times::longest_round_of_rival;
+    }
 
     /// Call at the end of a refused round.
     void note(const LeaseNodes& nodes) {
@@ -58,10 +59,6 @@ class RefusingKeys {
     }
 
   private:
-    // A rival keeps its keys while it waits for votes, and until its release arrives.
-    static constexpr Duration longest_round = std::chrono::milliseconds{150};
-    static_assert(longest_round > Stragglers::longest_wait_for_votes);
-
     /// 0 if one of the refusing keys is new, or its reply has no digest.
     [[nodiscard]] Duration age(const LeaseNodes& nodes) const {
         TimePoint asked_at = since_;

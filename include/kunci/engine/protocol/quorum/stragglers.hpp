@@ -1,9 +1,9 @@
 #pragma once
 
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <optional>
 
 namespace kunci::detail::protocol {
@@ -13,9 +13,6 @@ namespace kunci::detail::protocol {
 /// missing replies are useful.
 class Stragglers {
   public:
-    /// A node that is further away than this cannot decide a vote.
-    static constexpr Duration longest_wait_for_votes = std::chrono::milliseconds{128};
-
     /// `ttl`: of the lease that is operated on.
     explicit Stragglers(Duration ttl) : ttl_{ttl} {}
 
@@ -40,8 +37,8 @@ class Stragglers {
     /// Call when a try ends. Each consecutive try with missing votes doubles the next wait for votes: the
     /// stragglers may be too far away for the current wait.
     void note_end(bool votes_were_missing) {
-        wait_for_votes_ =
-            votes_were_missing ? std::min(2 * wait_for_votes_, longest_wait_for_votes) : least_wait_for_votes;
+        wait_for_votes_ = votes_were_missing ? std::min(2 * wait_for_votes_, times::longest_wait_for_votes)
+                                             : times::least_wait_for_votes;
     }
 
     /// Cancels the time limit, because the result is undecided again.
@@ -56,7 +53,7 @@ class Stragglers {
     /// stragglers.
     [[nodiscard]] bool are_late(Worth worth, TimePoint now) {
         if (worth == Worth::nothing) return true;
-        const TimePoint until = saturating_add(now, base_wait + extra_wait(worth, now));
+        const TimePoint until = saturating_add(now, times::wait_for_stragglers + extra_wait(worth, now));
         wait_until_ = std::min(wait_until_.value_or(until), until);
         return now >= *wait_until_;
     }
@@ -64,41 +61,31 @@ class Stragglers {
     [[nodiscard]] TimePoint wake_at() const { return wait_until_.value_or(TimePoint::max()); }
 
   private:
-    static constexpr Duration base_wait = std::chrono::microseconds{100};
-    // A client waits this long only once, so the time can allow for busy machines. Detecting a wrong
-    // configuration must not depend on luck.
-    static constexpr Duration wait_for_identities = std::chrono::milliseconds{50};
-    static constexpr Duration wait_for_reasons = std::chrono::milliseconds{50};
-    // Enough for the zones of one region. If a node hangs, a turn that comes meanwhile is this much late.
-    static constexpr Duration wait_for_refusals = std::chrono::milliseconds{10};
-    static constexpr Duration wait_for_veto = std::chrono::milliseconds{250};
-    static constexpr Duration least_wait_for_votes = std::chrono::milliseconds{1};
-
     [[nodiscard]] Duration extra_wait(Worth worth, TimePoint now) const {
         switch (worth) {
             case Worth::nothing:
                 break;
             case Worth::identities:
-                return std::min(wait_for_identities, ttl_ / 10);  // the TTL is already running
+                return std::min(times::wait_for_identities, ttl_ / 10);  // the TTL is already running
             case Worth::cleaning_up:
                 return begun_ ? (now - *begun_) / 4 : Duration::zero();
             case Worth::refusals:
-                return std::min(wait_for_refusals, ttl_ / 10);
+                return std::min(times::wait_for_refusals, ttl_ / 10);
             case Worth::votes:
                 return wait_for_votes_;
             case Worth::last_votes:
-                return longest_wait_for_votes;
+                return times::longest_wait_for_votes;
             case Worth::veto:
             case Worth::older_servers:
-                return std::min(wait_for_veto, ttl_ / 10);
+                return std::min(times::wait_for_veto, ttl_ / 10);
             case Worth::reasons:
-                return wait_for_reasons;
+                return times::wait_for_reasons;
         }
         return Duration::zero();
     }
 
     Duration ttl_;
-    Duration wait_for_votes_ = least_wait_for_votes;
+    Duration wait_for_votes_ = times::least_wait_for_votes;
     std::optional<TimePoint> begun_;
     std::optional<TimePoint> wait_until_;
 };
