@@ -50,7 +50,7 @@ class Backlog : Workload {
         down,          ///< It comes back with its keys.
         turning_away,  ///< It answers each command with an error which says that nothing was executed.
         failing,       ///< The same with an error that kunci does not know.
-        flickering,    ///< It is cut off, but for a moment three times a second.
+        overloaded,    ///< It answers a tenth of the commands or less, so it is never silent for long.
         far,           ///< It replies just within the timeout.
     };
     static constexpr std::size_t troubles = 7;
@@ -86,6 +86,8 @@ class Backlog : Workload {
             "OOM command not allowed when used memory > 'maxmemory'."};
         const Duration end = world().duration;
         const Duration span = end - simulation_.now();
+        simulation_.delay(0, server, 2ms);  // so that no caller awaits its errors
+        simulation_.at(end, [this, server] { simulation_.delay(0, server, 0s); });
         switch (trouble_) {
             case Trouble::stalled:
                 return simulation_.stall(server, span);
@@ -99,21 +101,19 @@ class Backlog : Workload {
                                                  known_errors[dice_.below(known_errors.size())]);
             case Trouble::failing:
                 return simulation_.fail_commands(server, span, "ERR the quota is used up");
-            case Trouble::flickering:
-                for (Duration at = simulation_.now(); at + 300ms < end;
-                     at += 300ms + dice_.between(1ms, 10ms))
-                    simulation_.at(at, [this, server] { simulation_.cut(0, server, 300ms); });
-                return;
+            case Trouble::overloaded:
+                simulation_.throttle(0, server, 5 * time_per_lock);
+                return simulation_.at(end, [this, server] { simulation_.throttle(0, server, 0s); });
             case Trouble::far:
-                simulation_.delay(0, server, world().client.operation_timeout.value() * 9 / 10);
-                return simulation_.at(end, [this, server] { simulation_.delay(0, server, 0s); });
+                return simulation_.delay(0, server, world().client.operation_timeout.value() * 9 / 10);
         }
     }
 
     /// By the clock, so that their number does not depend on the latency.
     void take_short_locks() {
-        for (Duration next = simulation_.now(); simulation_.is_rough();) {
+        for (Duration next = simulation_.now(); simulation_.is_rough() && !simulation_.broken();) {
             hold(Duration::zero());
+            check_backlog();
             next += static_cast<int>(threads) * time_per_lock;
             client_.sleep(std::max(next - simulation_.now(), Duration::zero()));
         }
@@ -141,15 +141,21 @@ class Backlog : Workload {
                 "a lock and its release have taken " + in_words(took));
     }
 
+    /// Each further server in trouble may have begun its backlog later.
+    void check_backlog() {
+        const std::size_t owed = client_.most_owed_releases();
+        if (owed <= most_owed(trouble_) + 1000 * (world().servers / 2 - 1)) return;
+        require(false, "backlog",
+                "the client owes " + std::to_string(owed) + " releases after " + std::to_string(locks_) +
+                    " locks");
+    }
+
     void check_end() {
         using namespace std::chrono_literals;
         client_.sleep(world().duration + 5s);
-        const std::size_t owed = client_.most_owed_releases();
-        simulation_.trace().note(
-            [&](auto& out) { out << "client 0  has owed up to " << owed << " releases"; });
-        require(owed <= most_owed(trouble_) + 1000 * (world().servers / 2 - 1), "backlog",
-                "the client has owed " + std::to_string(owed) + " releases for " + std::to_string(locks_) +
-                    " locks");
+        simulation_.trace().note([&](auto& out) {
+            out << "client 0  has owed up to " << client_.most_owed_releases() << " releases";
+        });
         const LockGuard guard = client_.locks().lock(name, world().lock);
         client_.sleep(100ms);
         for (std::size_t i = 0; i < world().servers; ++i) {

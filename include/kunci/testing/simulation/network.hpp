@@ -53,6 +53,8 @@ class Network {
         Duration cut_until{0};
         Duration fails_until{0};  // until then, the server answers each command with `error`
         std::string error = {};
+        Duration least_interval{0};  // a command is lost if it arrives sooner after the last one that was not
+        Duration last_admitted{0};
         bool refuses_subscriptions = false;
         std::uint64_t session = 1;    // incremented when the link moves to another server
         Duration troubled_at{0};      // when a fault last hit a command, or a delayed command arrives
@@ -328,7 +330,8 @@ class Network {
                            Fault::maybe_executed("simulated: connection reset"));
             return;
         }
-        if (timeline_.now() < link.cut_until) return;
+        if (timeline_.now() < std::max(link.cut_until, link.last_admitted + link.least_interval)) return;
+        link.last_admitted = timeline_.now();
         if (message->is_copy || message->is_late) link.late_arrival_at = timeline_.now();
         std::optional<Reply> error = error_for(*message);
         const bool in_trouble = error.has_value();
