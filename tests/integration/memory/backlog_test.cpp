@@ -31,7 +31,7 @@ class BacklogOf : public ::testing::Test {
     BacklogOf() { warm_up(locks_, servers_); }
 
     /// Takes locks until a thousand more add hardly any memory. An owed release takes about a kilobyte, and the limit is
-    /// about 5000 of those.
+    /// about 4000 of those.
     [[nodiscard]] bool memory_stops_growing() {
         constexpr long count = 1000;
         for (int round = 0; round < 20; ++round) {

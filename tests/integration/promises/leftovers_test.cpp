@@ -1,5 +1,5 @@
 // Promise 4: an acquire that fails or is cancelled leaves nothing behind.
-#include <kunci/engine/protocol/release/release_queue.hpp>
+#include <kunci/engine/protocol/release/owed_releases.hpp>
 
 #include "fixture.hpp"
 #include "support/process_facts.hpp"

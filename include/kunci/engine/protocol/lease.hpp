@@ -626,13 +626,12 @@ class Lease {
 
     // ---- nodes with a backlog ------------------------------------------------------------------------
 
-    /// Only an acquire that would add to a backlog is withheld: an early claim, or that of a try which has a quorum of
-    /// other nodes to ask.
+    /// Only an acquire that would add to a backlog is withheld: the claim of a guard, or that of a try which has a
+    /// quorum of other nodes to ask.
     [[nodiscard]] bool is_withheld(NodeIndex index, TimePoint now) const {
         const LeaseNode& node = nodes_[index];
         if (!backlogged_.has(index) || node.key.may_exist() || !is_acquire(next_verb(index))) return false;
-        if (phase_ == Phase::held) return node.regular_due.has_value();
-        return now < try_.deadline && has_quorum_without(backlogged_, nodes_);
+        return phase_ == Phase::held || (now < try_.deadline && has_quorum_without(backlogged_, nodes_));
     }
 
     [[gnu::cold]] void withhold(NodeIndex index, TimePoint now) {

@@ -175,14 +175,16 @@ TEST_F(EarlyClaim, is_withheld_from_a_backlogged_node_and_follows_soon_after_the
     EXPECT_EQ(tenure.next_request(tenure.wake_at()).value().verb, Verb::claim);
 }
 
-TEST_F(EarlyClaim, that_is_withheld_leaves_the_regular_claim_alone) {
+TEST_F(EarlyClaim, is_withheld_for_as_long_as_the_backlog_lasts_and_so_is_the_regular_claim) {
     s_.answer(acquire_bare_quorum(), LeaseScript::taken());
     s_.lease.withhold_acquires_from(kunci::detail::NodeSet::of(2));
-    while (s_.lease.wake_at() < granted_at_ + 1500ms) {
+    while (s_.lease.wake_at() < granted_at_ + 8s) {
         s_.now = s_.lease.wake_at();
         ASSERT_TRUE(s_.idle());
     }
-    EXPECT_NE(s_.answer(next(), LeaseScript::unreachable()), nullptr) << "the observer hears of that node";
+    s_.lease.withhold_acquires_from({});
+    EXPECT_EQ(next().verb, Verb::claim);
+    EXPECT_LE(s_.now, granted_at_ + 9s);
 }
 
 TEST_F(EarlyClaim, does_not_hide_that_the_quorum_had_gone_before_it) {

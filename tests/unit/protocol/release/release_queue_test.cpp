@@ -173,6 +173,17 @@ TEST(ReleaseQueueTest, does_not_pause_a_single_server_of_which_a_part_fails) {
     EXPECT_EQ(rig.owed.size(), 9U);
 }
 
+TEST(ReleaseQueueTest, is_not_slowed_down_by_errors_about_some_keys_or_some_masters_of_a_cluster) {
+    for (const std::size_t nodes : {1U, 3U}) {
+        Rig rig{nodes};
+        rig.add(with_keys(1, nodes), 100);
+        const char* error = nodes == 1 ? "NOREPLICAS Not enough good replicas" : "NOPERM No permissions";
+        EXPECT_EQ(rig.run_while_first_node_says(LeaseScript::error(error)), 100U);
+        rig.add(with_keys(1, nodes), 30);
+        EXPECT_EQ(rig.requests().size(), 30U);
+    }
+}
+
 TEST(ReleaseQueueTest, sends_what_is_due_in_that_order_and_sleeps_until_the_next) {
     Rig rig{1};
     rig.owed.hurry();  // no window
@@ -276,7 +287,7 @@ TEST(ReleaseQueueTest, pauses_follow_ups_after_a_slow_one_but_no_first_release) 
 // ---- backlogs ----
 
 constexpr std::size_t stalled_limit = OwedReleases::most_for_stalled_node;
-constexpr std::size_t any_limit = OwedReleases::most_for_any_node;
+constexpr std::size_t any_limit = ReleaseQueue::most;
 
 TEST(BacklogTest, of_a_node_counts_after_many_releases_and_a_stall_and_until_its_first_answer) {
     for (const Outcome& trouble : {LeaseScript::unreachable(), LeaseScript::error("LOADING the dataset")}) {
@@ -305,20 +316,31 @@ TEST(BacklogTest, ends_when_its_keys_have_expired) {
     EXPECT_TRUE(rig.owed.backlogged_nodes(rig.now).empty());
 }
 
-TEST(BacklogTest, of_a_node_that_answers_has_a_limit_too_unless_a_quorum_needs_that_node) {
+TEST(BacklogTest, of_a_node_that_is_only_slow_has_a_limit_too_unless_a_quorum_needs_that_node) {
     Rig rig{3};
-    rig.add(in_doubt(3), any_limit - 1);
-    rig.run_while_first_node_says(LeaseScript::integer(0));
+    rig.add(with_keys(1, 3), any_limit - 1);
     EXPECT_TRUE(rig.owed.backlogged_nodes(rig.now).empty());
-    rig.add(in_doubt(3));
-    rig.run_while_first_node_says(LeaseScript::integer(0));
-    EXPECT_EQ(rig.owed.backlogged_nodes(rig.now + times::shortest_stall), NodeSet::of(0));
+    rig.add(with_keys(2, 3));
+    EXPECT_EQ(rig.owed.backlogged_nodes(rig.now), NodeSet::of(0));
 
-    rig.add(in_doubt(3, 1));
-    for (const Request& request : rig.requests()) {
-        if (request.node != 1) rig.answer(request);
+    auto sent = rig.requests();
+    rig.add(with_keys(1, 3), sent.size());
+    std::erase_if(sent, [](const Request& each) { return each.node == 1; });
+    rig.now += times::shortest_stall;
+    for (const Request& request : sent) rig.answer(request);
+    EXPECT_TRUE(rig.owed.backlogged_nodes(rig.now).empty()) << "the second node has stalled";
+}
+
+TEST(BacklogTest, has_no_follow_ups_and_those_have_a_limit_unless_their_keys_would_lock_others_out) {
+    for (const std::size_t nodes : {1U, 3U}) {
+        Rig rig{nodes};
+        for (std::size_t i = 0; i < any_limit + 7; ++i) {
+            rig.add(in_doubt(nodes));
+            rig.run_while_first_node_says(LeaseScript::integer(0));
+        }
+        EXPECT_EQ(rig.owed.size(), any_limit + (nodes == 1 ? 7 : 0));
+        EXPECT_TRUE(rig.owed.backlogged_nodes(rig.now).empty());
     }
-    EXPECT_TRUE(rig.owed.backlogged_nodes(rig.now + times::shortest_stall).empty());
 }
 
 TEST(BacklogTest, that_is_full_takes_a_likely_key_or_one_that_locks_others_out_but_no_precaution) {

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/detail/assert.hpp>
 #include <kunci/detail/jitter.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
@@ -62,10 +61,10 @@ class RefreshPlan {
         return is_regular;
     }
 
-    /// Puts off an early claim that is due but withheld. That has cost nothing, so it gets the short pause of a refusal.
+    /// Puts off a claim that is due but withheld. That has cost nothing, so it gets the short pause of a refusal.
     void postpone_claim(LeaseNode& node, const LeaseTerms& terms, TimePoint now) const {
-        KUNCI_ASSERT(node.regular_due.has_value());
-        node.due = if_allowed(*std::exchange(node.regular_due, std::nullopt));
+        const std::optional<TimePoint> regular_due = std::exchange(node.regular_due, std::nullopt);
+        node.due = if_allowed(regular_due.value_or(saturating_add(now, terms.refresh_retry_interval())));
         plan_extra(node, terms, now + growing_pause(node, terms, now));
     }
 

@@ -34,9 +34,8 @@ namespace kunci::detail::protocol {
 /// acquire went. The lease still comes here, because a recall gets no reply.
 class OwedReleases {
   public:
-    /// The backlogs at which a node gets no more acquires: if it has stalled, and in any case.
+    /// A node that has stalled gets no more acquires from this backlog on, and any other from `ReleaseQueue::most`.
     static constexpr std::size_t most_for_stalled_node = 1000;
-    static constexpr std::size_t most_for_any_node = 5000;
 
     /// `timeout`: for one command.
     OwedReleases(std::size_t nodes, Duration timeout) : timeout_{timeout} {
@@ -103,8 +102,8 @@ class OwedReleases {
         for (NodeIndex node = 0; node < queues_.size(); ++node) {
             const ReleaseQueue& queue = queues_[node];
             if (queue.has_stalled(now)) {
-                if (queue.size() >= most_for_stalled_node) stalled.add(node);
-            } else if (queue.size() >= most_for_any_node) {
+                if (queue.backlog() >= most_for_stalled_node) stalled.add(node);
+            } else if (queue.backlog() >= ReleaseQueue::most) {
                 full.add(node);
             } else {
                 ++healthy;
@@ -198,7 +197,7 @@ class OwedReleases {
     }
 
   private:
-    /// Withheld acquires do not limit the releases that are only a precaution, so a full queue takes no more of those.
+    /// Withheld acquires do not limit the releases that are only a precaution, so a full backlog takes no more of those.
     /// A likely key is never given up: it locks all clients out once other nodes fail.
     [[nodiscard]] NodeSet nodes_to_release(const Lease& lease) const {
         NodeSet with_key;
@@ -209,7 +208,7 @@ class OwedReleases {
             if (node.answered() || node.key.was_never_reached()) continue;
             all.add(index);
             if (node.key.may_exist()) with_key.add(index);
-            if (node.key.is_likely() || queues_[index].size() < most_for_any_node) needed.add(index);
+            if (node.key.is_likely() || queues_[index].backlog() < ReleaseQueue::most) needed.add(index);
         }
         return OwedLease::locks_out(with_key, lease.terms()) ? all : needed;
     }
