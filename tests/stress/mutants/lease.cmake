@@ -54,7 +54,7 @@ mutant(set_after_an_unknown_outcome "the next try asks whether the key is ours" 
 change(engine/protocol/acquire/acquire_verbs.hpp "if (key.may_exist()) return Verb::claim;"
     "if (key.may_exist() && MUTANT) return Verb::set; ORIGINAL")
 
-mutant(timeout_taken_for_a_refusal "a command without a reply may have run" ORACLE orphan WITHIN 100
+mutant(timeout_taken_for_a_refusal "a command without a reply may have run" ORACLE orphan patience WITHIN 100
     WORLD --servers 3 --lone-caller)
 change(${node}/verdict.hpp "fault.delivery == Fault::Delivery::not_sent" "MUTANT || ORIGINAL")
 
