@@ -139,6 +139,23 @@ TEST_F(ServerAgeTest, counts_the_grace_from_the_end_of_an_outage_if_the_server_i
     }
 }
 
+TEST_F(ServerAgeTest, gives_no_second_grace_to_a_new_server_that_has_only_stalled) {
+    std::size_t past_grace = 0;
+    const auto grace_after_outage = [&](const std::string& run_id) {
+        age_ = {{.has_restart_grace = true}, std::nullopt, now_, &past_grace};
+        EXPECT_TRUE(asks());
+        hear(Reply::string("run_id:" + run_id + "\r\nuptime_in_seconds:10\r\n"));
+        return hear_grant();
+    };
+    EXPECT_EQ(grace_after_outage("first"), 1500ms);
+    now_ += 5s;
+    EXPECT_EQ(grace_after_outage("first"), 1500ms) << "it was not reached for a whole grace";
+    now_ += 1500ms;
+    EXPECT_EQ(hear_grant(), 0ms);
+    EXPECT_EQ(grace_after_outage("first"), 0ms);
+    EXPECT_EQ(grace_after_outage("second"), 1500ms);
+}
+
 TEST_F(ServerAgeTest, counts_the_grace_of_a_cluster_from_when_its_master_serves_keys) {
     age_ = {{.has_restart_grace = true, .is_cluster = true}, std::nullopt};
     ASSERT_TRUE(asks());

@@ -371,7 +371,7 @@ class Sessions {
     void open(std::unique_ptr<Session> session, TimePoint now) {
         const Duration connecting = now - route_.connector().began_at();
         const ServerAge age{age_terms_, session->server_started_by,
-                            outage_.lasts() ? std::optional{now} : std::nullopt};
+                            outage_.lasts() ? std::optional{now} : std::nullopt, &past_grace_};
         pipelines_.push_back(std::make_unique<Pipeline>(std::move(session), now, connecting, age));
         current_ = pipelines_.back().get();
         current_->number = ++opened_;
@@ -384,6 +384,7 @@ class Sessions {
     Outage outage_;
     ConnectTime connect_time_;
     const ServerAge::Terms age_terms_;
+    std::size_t past_grace_ = 0;  // see `ServerAge`
     bool connecting_ = false;
     bool network_forgets_ = false;
     TimePoint keep_despite_missing_replicas_until_ = TimePoint::min();

@@ -13,7 +13,9 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -51,11 +53,13 @@ class ServerAge {
     /// The age of the server does not matter.
     ServerAge() = default;
     /// `started_by`: what the login has learnt. `reached_at`: when the session was made, if attempts had failed before.
+    /// `past_grace`: shared by a client's sessions; it identifies the server that last replied after its grace.
     ServerAge(const Terms& terms, std::optional<TimePoint> started_by,
-              std::optional<TimePoint> reached_at = std::nullopt)
+              std::optional<TimePoint> reached_at = std::nullopt, std::size_t* past_grace = nullptr)
         : terms_{terms},
           started_by_{started_by.value_or(TimePoint::min())},
           reached_at_{reached_at.value_or(TimePoint::min())},
+          past_grace_{past_grace},
           must_ask_{terms.has_restart_grace && !started_by},
           is_settled_{!started_by} {}
 
@@ -116,15 +120,22 @@ class ServerAge {
         } else if (const std::optional<Duration> uptime =
                        is_answer ? least_uptime(reply.text()) : std::nullopt) {
             started_by_ = saturating_add(now, -*uptime);
+            const std::optional<std::string_view> run_id = info_field(reply.text(), "run_id");
+            run_id_ = run_id ? std::hash<std::string_view>{}(*run_id) : 0;
+            // An outage of the same process is only a stall: the holders could reach it before.
+            if (knows_run_id() && run_id_ == *past_grace_) reached_at_ = TimePoint::min();
         }
         const Duration grace = terms_.has_restart_grace
                                    ? saturating_until(now, saturating_add(serves_since(), restart_grace))
                                    : Duration::zero();
         is_settled_ = !question_ && !is_loading_ && grace == Duration::zero() && now >= usable_at();
+        if (is_settled_ && !is_error && knows_run_id()) *past_grace_ = run_id_;
         return grace;
     }
 
   private:
+    [[nodiscard]] bool knows_run_id() const { return past_grace_ != nullptr && run_id_ != 0; }
+
     [[nodiscard]] TimePoint usable_at() const {
         const bool has_limit = terms_.min_uptime != std::chrono::seconds::zero();
         return has_limit ? saturating_add(started_by_, TimeSpan{terms_.min_uptime}) : TimePoint::min();
@@ -145,6 +156,8 @@ class ServerAge {
     Terms terms_;
     TimePoint started_by_ = TimePoint::min();  // at the latest; min() if the server has not told
     TimePoint reached_at_ = TimePoint::min();
+    std::size_t* past_grace_ = nullptr;
+    std::size_t run_id_ = 0;                  // its hash; 0 if the server has not told
     TimePoint loaded_by_ = TimePoint::min();  // the reply after the last LOADING
     std::optional<std::uint64_t> question_;   // the one in flight
     bool is_loading_ = false;                 // by its last reply
