@@ -3,6 +3,7 @@
 // Where the build has OpenSSL.
 
 #include <kunci/connection/command.hpp>
+#include <kunci/engine/redis/net/socket.hpp>
 #include <kunci/engine/redis/tls/tls_context.hpp>
 #include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/hiredis.hpp>
