@@ -112,8 +112,8 @@ class OwedRelease {
     [[nodiscard]] Result on_outcome(const Outcome& outcome, TimePoint now) {
         KUNCI_ASSERT(node_.exchange.in_flight());
         if (needs_another_request(outcome, now)) {
-            node_.due =
-                TimePoint::min();  // or a whole backlog would get NOSCRIPT before the first text is sent
+            // It goes first, or a whole backlog would get NOSCRIPT before the first text is sent.
+            node_.due = TimePoint::min();
             return Result::again;
         }
         const bool is_answer = node_.exchange.is_definite();

@@ -60,8 +60,8 @@ struct TlsFiles {
 /// Reads a PEM file. `flags` is passed to open(2).
 [[nodiscard]] inline std::string read_tls_file(const std::string& option, const std::string& path,
                                                int flags) {
-    constexpr std::size_t most = std::size_t{16}
-                                 << 20U;  // a system's bundle of authorities has less than 1 MB
+    // A system's bundle of authorities has less than 1 MB.
+    constexpr std::size_t most = std::size_t{16} << 20U;
     if (path.empty()) return {};
     std::error_code error;
     const std::string contents = os::read_file(path, most, flags, error);
