@@ -137,6 +137,9 @@ void check_secrecy(std::string_view text, std::string_view password) {
     for (char& c : other) {
         if (c >= 'g' && c <= 'z') c = c == 'z' ? 'g' : static_cast<char>(c + 1);  // no hexadecimal digits
     }
+    // Nor that "a:tcp://b c" is no list whose first URL has the address of Kubernetes for a port.
+    const bool has_separator = password.find_first_of(" \t\r\n,;?") != std::string_view::npos;
+    if (has_separator && (contains(password, "tcp://") || contains(other, "tcp://"))) return;
     const std::string before = std::string{text.substr(0, scheme + 3)} + "user:";
     const std::string after = '@' + std::string{text.substr(scheme + 3)};
     require(shown_of(before + std::string{password} + after) == shown_of(before + other + after),
