@@ -81,6 +81,18 @@ TEST_F(LeaseHeartbeat, is_left_out_beside_another_request) {
     EXPECT_FALSE(s_.lease.send_heartbeat_if_older(0, s_.now, s_.now));
 }
 
+TEST_F(LeaseHeartbeat, follows_at_once_if_the_request_beside_which_it_was_due_gets_no_answer) {
+    for (const bool is_answered : {true, false}) {
+        const Request slow = heartbeat();
+        s_.now = slow.deadline;
+        EXPECT_FALSE(s_.lease.send_heartbeat_if_older(0, s_.now, s_.now));
+        EXPECT_EQ(s_.answer(slow, is_answered ? extended() : LeaseScript::maybe_executed()), nullptr);
+        EXPECT_EQ(s_.lease.wake_at(), is_answered ? regular_at_ : s_.now);
+    }
+    EXPECT_EQ(s_.answer(s_.request(), LeaseScript::unreachable()), nullptr);
+    EXPECT_EQ(s_.lease.wake_at(), regular_at_) << "only once";
+}
+
 TEST(TenureHeartbeat, goes_on_until_max_hold_though_no_regular_refresh_is_planned) {
     LeaseScript s{{.max_hold = 2s}};
     s.acquire();

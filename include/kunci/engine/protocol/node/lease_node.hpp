@@ -56,6 +56,7 @@ struct LeaseNode {
     bool has_refused = false;  ///< It has refused an acquire with this token. See `hand_over_of`.
     // For these, see `RefreshPlan`:
     bool was_not_awaited = false;  ///< The grant has come without its reply, and no outcome has come since.
+    bool owes_heartbeat = false;   ///< A heartbeat was due while the request in flight had no outcome.
     TimePoint claims_from;         ///< Since when it gets early claims, if it lacks the key.
     // For these, see `QuorumVote`:
     bool in_trouble = false;             ///< The last refresh on this node failed.
@@ -115,8 +116,9 @@ struct LeaseNode {
 
     /// Like `ask_now_if_older`, but with an extra request. A key that is missing must wait for its quorum.
     bool ask_extra_if_older(TimePoint since, TimePoint now) {
-        const bool is_idle = !exchange.in_flight() && !(due && *due <= now) && !missed_at;
-        if (!is_idle || exchange.sent_at() >= since) return false;
+        if (exchange.sent_at() >= since) return false;
+        owes_heartbeat = exchange.in_flight();
+        if (exchange.in_flight() || (due && *due <= now) || missed_at) return false;
         ask_extra(now);
         return true;
     }

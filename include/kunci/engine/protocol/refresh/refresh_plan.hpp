@@ -58,6 +58,9 @@ class RefreshPlan {
             node.due = if_allowed(*regular_due);
         }
         if (change != KeyChange::gone) plan_claim(node, terms, now);  // see `QuorumVote::heal`
+        // A stalled server must find a request when it goes on: its restart grace may have run out meanwhile.
+        if (std::exchange(node.owes_heartbeat, false) && node.has_key() && !node.exchange.is_definite())
+            plan_extra(node, terms, now);
         return is_regular;
     }
 
