@@ -1,6 +1,8 @@
 #pragma once
 
 #include <algorithm>
+#include <cstddef>
+#include <functional>
 #include <optional>
 #include <string_view>
 
@@ -20,5 +22,13 @@ namespace kunci {
     }
     return std::nullopt;
 }
+
+namespace detail {
+/// Identifies the process that has sent this reply to INFO. Returns 0 if it has no `run_id`.
+[[nodiscard]] inline std::size_t hash_of_run_id(std::string_view info) {
+    const std::string_view run_id = info_field(info, "run_id").value_or("");
+    return run_id.empty() ? 0 : std::hash<std::string_view>{}(run_id) | 1U;
+}
+}  // namespace detail
 
 }  // namespace kunci

@@ -39,6 +39,26 @@ TEST_P(Restarts, give_no_second_holder_whatever_the_ttls_are) {
     EXPECT_FALSE(beside.get()) << repeat_if_stalled(200ms);
 }
 
+using StallInGrace = Restarts;
+INSTANTIATE_TEST_SUITE_P(On, StallInGrace, ::testing::ValuesIn(all_forms), name_of_form);
+
+TEST_P(StallInGrace, gives_no_second_holder) {
+    Client holder = client({});
+    const Guard forgotten = holder.lock("k", {.wait_timeout = 10s});
+    Client rival = careful_client({});
+    servers_.kill();
+    servers_.restart();
+    servers_.pause();
+    auto meets_holder = std::async(std::launch::async, [&] {
+        const Guard guard = rival.lock("k", {.wait_timeout = 20s});
+        return forgotten.held();
+    });
+    let_pass(2200ms);  // the grace is over, and the first heartbeat has just timed out
+    servers_.resume();
+    EXPECT_TRUE(poll_until([&] { return !forgotten.held(); }, 500ms)) << repeat_if_stalled(200ms);
+    EXPECT_FALSE(meets_holder.get()) << repeat_if_stalled(200ms);
+}
+
 using YoungServer = Restarts;
 INSTANTIATE_TEST_SUITE_P(On, YoungServer, ::testing::ValuesIn(all_forms), name_of_form);
 

@@ -29,7 +29,9 @@ class PipelineDeathTest : public ::testing::Test {
     const kunci::TimePoint now_ = {};
     const kunci::Command ping_{"PING"};
     Caller call_{ping_, nullptr, kunci::Deadline::max(), now_};
-    kunci::detail::redis::Pipeline pipeline_{std::make_unique<Session>(Stream{Socket{}}), now_, {}, {}};
+    kunci::detail::redis::ServerAge::History history_;
+    kunci::detail::redis::Pipeline pipeline_{
+        std::make_unique<Session>(Stream{Socket{}}), now_, {}, {{}, {}, history_}};
 };
 
 TEST_F(PipelineDeathTest, stops_at_a_reply_without_a_command) {

@@ -13,7 +13,6 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -40,9 +39,7 @@ class ServerIdentities {
     void learn(NodeIndex node, const Outcome& info, TimePoint now) {
         if (!info.has_reply()) return;
         if (info.reply().is(Reply::Kind::error) && is_temporary_error(info.reply().text())) return;
-        const std::string_view run_id = info_field(info.reply().text(), "run_id").value_or("");
-        nodes_[node].remember(
-            {info.origin(), run_id.empty() ? 0 : std::hash<std::string_view>{}(run_id) | 1U});
+        nodes_[node].remember({info.origin(), hash_of_run_id(info.reply().text())});
         nodes_[node].learnt_at = now;
         if (!any_twins_) {
             doubt_old_twins(now);

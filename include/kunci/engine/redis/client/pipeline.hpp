@@ -194,7 +194,13 @@ class Pipeline {
         KUNCI_ASSERT(in_flight() != 0);
         if (age_.is_settled() && !reply.is(Reply::Kind::error)) [[likely]]
             return Duration::zero();
-        return age_.note_reply(first_number_ + answered_, reply, SteadyClock::now());
+        const TimePoint now = SteadyClock::now();
+        return age_.note_reply(first_number_ + answered_, reply, now - quiet_since_, now);
+    }
+
+    /// Since when a command is in flight without any reply, or `TimePoint::max()`.
+    [[nodiscard]] TimePoint waits_since() const noexcept {
+        return in_flight() != 0 ? quiet_since_ : TimePoint::max();
     }
 
     // ---- waiting for replicas; see `ReplicaWait` -------------------------------------------------------

@@ -254,6 +254,7 @@ class Sessions {
 
     /// Updates the health of the server and of the pipeline from a reply.
     void note_reply(Pipeline& pipeline, const Reply& reply) {
+        waits_since_ = TimePoint::max();
         // After some errors the server closes the connection.
         pipeline.suspect = reply.is(Reply::Kind::error);
         if (pipeline.suspect) note_error(pipeline, reply.text());
@@ -268,6 +269,7 @@ class Sessions {
     void note_failure(const Pipeline& pipeline, const Fault& fault) {
         if (pipeline.replaced.stop_requested()) return;
         route_.look_again();
+        waits_since_ = std::min(waits_since_, pipeline.waits_since());
         if (!pipeline.proven) outage_.failed(fault, pipeline.made_at());
     }
 
@@ -370,8 +372,12 @@ class Sessions {
 
     void open(std::unique_ptr<Session> session, TimePoint now) {
         const Duration connecting = now - route_.connector().began_at();
-        const ServerAge age{age_terms_, session->server_started_by,
-                            outage_.lasts() ? std::optional{now} : std::nullopt, &past_grace_};
+        const ServerAge age{age_terms_,
+                            {.started_by = session->server_started_by,
+                             .run_id = session->server_run_id,
+                             .follows_outage = outage_.lasts(),
+                             .waits_since = std::min(waits_since_, route_.connector().began_at())},
+                            age_history_};
         pipelines_.push_back(std::make_unique<Pipeline>(std::move(session), now, connecting, age));
         current_ = pipelines_.back().get();
         current_->number = ++opened_;
@@ -384,7 +390,8 @@ class Sessions {
     Outage outage_;
     ConnectTime connect_time_;
     const ServerAge::Terms age_terms_;
-    std::size_t past_grace_ = 0;  // see `ServerAge`
+    ServerAge::History age_history_;
+    TimePoint waits_since_ = TimePoint::max();  // for a reply, if a session was given up without one
     bool connecting_ = false;
     bool network_forgets_ = false;
     TimePoint keep_despite_missing_replicas_until_ = TimePoint::min();

@@ -5,6 +5,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
+#include <kunci/connection/server_info.hpp>
 #include <kunci/detail/saved_text.hpp>
 #include <kunci/engine/redis/connect/reply_parser.hpp>
 #include <kunci/engine/redis/connect/server_age.hpp>
@@ -122,6 +123,7 @@ class Login {
                 const std::optional<Duration> uptime = least_uptime(replies[i].text());
                 if (!uptime) return no_uptime(where);
                 session.server_started_by = saturating_add(SteadyClock::now(), -*uptime);
+                session.server_run_id = hash_of_run_id(replies[i].text());
             }
         }
         std::optional<Fault> fault = lacks_role ? ask_role_by_hello(session, where, limit) : std::nullopt;

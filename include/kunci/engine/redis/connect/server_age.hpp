@@ -15,7 +15,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -50,21 +49,33 @@ class ServerAge {
         bool is_cluster = false;
     };
 
-    /// The age of the server does not matter.
-    ServerAge() = default;
-    /// `started_by`: what the login has learnt. `reached_at`: when the session was made, if attempts had failed before.
-    /// `past_grace`: shared by a client's sessions; it identifies the server that last replied after its grace.
-    ServerAge(const Terms& terms, std::optional<TimePoint> started_by,
-              std::optional<TimePoint> reached_at = std::nullopt, std::size_t* past_grace = nullptr)
-        : terms_{terms},
-          started_by_{started_by.value_or(TimePoint::min())},
-          reached_at_{reached_at.value_or(TimePoint::min())},
-          past_grace_{past_grace},
-          must_ask_{terms.has_restart_grace && !started_by},
-          is_settled_{!started_by} {}
+    /// What the sessions of one client share, because a stall or an outage ends a session.
+    struct History {
+        std::size_t past_grace = 0;  ///< The `run_id` of the server that last replied after its grace.
+        TimePoint reached_at = TimePoint::min();  ///< The first reply after the last outage.
+        TimePoint resumed_at = TimePoint::min();  ///< The first reply after the last stall in a grace.
+    };
 
-    /// If true, no reply has a grace, and no command is refused. Only an error reply or a question ends that. So most
-    /// replies pay for one test of this, also on a session that never acquires.
+    /// What is known when a session has been made.
+    struct Start {
+        std::optional<TimePoint> started_by = std::nullopt;  ///< What the login has learnt.
+        std::size_t run_id = 0;                              ///< Likewise.
+        bool follows_outage = false;                         ///< Attempts to connect have failed before.
+        TimePoint waits_since = TimePoint::max();  ///< For a reply, on this session or on earlier ones.
+    };
+
+    /// `history` must outlive this.
+    ServerAge(const Terms& terms, const Start& start, History& history)
+        : terms_{terms},
+          history_{&history},
+          started_by_{start.started_by.value_or(TimePoint::min())},
+          run_id_{start.run_id},
+          waits_since_{start.waits_since},
+          follows_outage_{start.follows_outage},
+          must_ask_{terms.has_restart_grace && !start.started_by} {}
+
+    /// If true, no reply has a grace, and no command is refused. From the first reply on, only an error reply or a
+    /// question ends that. So most replies pay for one test of this, also on a session that never acquires.
     [[nodiscard]] bool is_settled() const noexcept { return is_settled_; }
 
     // ---- commands -------------------------------------------------------------------------------------
@@ -104,9 +115,10 @@ class ServerAge {
 
     // ---- replies --------------------------------------------------------------------------------------
 
-    /// Call with each error reply, and with each other reply unless `is_settled()`. `number`: of its command. Returns
-    /// the `Outcome::restart_grace()` of the reply.
-    [[nodiscard]] Duration note_reply(std::uint64_t number, const Reply& reply, TimePoint now) {
+    /// Call with each error reply, and with each other reply unless `is_settled()`. `number`: of its command.
+    /// `waited`: for how long this session has waited for it without any reply. Returns its `Outcome::restart_grace()`.
+    [[nodiscard]] Duration note_reply(std::uint64_t number, const Reply& reply, Duration waited,
+                                      TimePoint now) {
         const bool is_answer = question_ == number;
         if (is_answer) question_.reset();
         const bool is_error = reply.is(Reply::Kind::error);
@@ -120,21 +132,38 @@ class ServerAge {
         } else if (const std::optional<Duration> uptime =
                        is_answer ? least_uptime(reply.text()) : std::nullopt) {
             started_by_ = saturating_add(now, -*uptime);
-            const std::optional<std::string_view> run_id = info_field(reply.text(), "run_id");
-            run_id_ = run_id ? std::hash<std::string_view>{}(*run_id) : 0;
-            // An outage of the same process is only a stall: the holders could reach it before.
-            if (knows_run_id() && run_id_ == *past_grace_) reached_at_ = TimePoint::min();
+            run_id_ = hash_of_run_id(reply.text());
         }
+        if (std::exchange(follows_outage_, false)) history_->reached_at = now;
+        note_silence(std::min(std::exchange(waits_since_, TimePoint::max()), now - waited), now);
         const Duration grace = terms_.has_restart_grace
                                    ? saturating_until(now, saturating_add(serves_since(), restart_grace))
                                    : Duration::zero();
         is_settled_ = !question_ && !is_loading_ && grace == Duration::zero() && now >= usable_at();
-        if (is_settled_ && !is_error && knows_run_id()) *past_grace_ = run_id_;
+        if (is_settled_ && !is_error && run_id_ != 0) history_->past_grace = run_id_;
         return grace;
     }
 
   private:
-    [[nodiscard]] bool knows_run_id() const { return past_grace_ != nullptr && run_id_ != 0; }
+    /// A heartbeat that waits so long for its reply is still in time.
+    static constexpr Duration longest_harmless_silence = std::chrono::milliseconds{150};
+    /// The calls that a grace has put off begin anew within this time. They may be the first to meet a stall.
+    static constexpr Duration return_of_calls = restart_grace / 3;
+
+    struct Stall {
+        TimePoint began_at;
+        TimePoint ended_at;
+    };
+
+    /// A stall in the grace keeps the heartbeats waiting too, so the grace begins again. Only the first grace counts:
+    /// over a slow link, each reply looks like the end of a stall.
+    void note_silence(TimePoint since, TimePoint now) {
+        if (!stall_ && now - since > longest_harmless_silence) stall_ = Stall{since, now};
+        if (!stall_ || started_by_ == TimePoint::min()) return;  // it is judged once the age is known
+        if (stall_->began_at < saturating_add(reachable_since(), restart_grace + return_of_calls))
+            history_->resumed_at = stall_->ended_at;
+        stall_.reset();
+    }
 
     [[nodiscard]] TimePoint usable_at() const {
         const bool has_limit = terms_.min_uptime != std::chrono::seconds::zero();
@@ -143,26 +172,38 @@ class ServerAge {
 
     /// Since when the holders that the server has forgotten can learn of that, at the latest.
     [[nodiscard]] TimePoint serves_since() const {
+        return std::max(reachable_since(), if_server_is_new(history_->resumed_at));
+    }
+
+    /// The same without stalls.
+    [[nodiscard]] TimePoint reachable_since() const {
         // A master of a cluster refuses all keys for 2 s after its start, and looks at that time every 0.1 s.
         constexpr Duration cluster_delay = std::chrono::milliseconds{2100};
         const TimePoint ready_by = saturating_add(std::max(started_by_, loaded_by_),
                                                   terms_.is_cluster ? cluster_delay : Duration::zero());
-        // Whatever has kept this client from a new server, such as a readiness probe, has kept the holders away too.
+        return std::max(ready_by, if_server_is_new(history_->reached_at));
+    }
+
+    /// Whatever has kept this client from a new server until `time`, such as a readiness probe, has kept the holders
+    /// away too. That does no harm if they could reach the same process for a whole grace before.
+    [[nodiscard]] TimePoint if_server_is_new(TimePoint time) const {
         constexpr Duration new_for = std::chrono::minutes{1};
-        return reached_at_ < saturating_add(started_by_, new_for) ? std::max(ready_by, reached_at_)
-                                                                  : ready_by;
+        const bool is_past_grace = run_id_ != 0 && run_id_ == history_->past_grace;
+        return !is_past_grace && time < saturating_add(started_by_, new_for) ? time : TimePoint::min();
     }
 
     Terms terms_;
-    TimePoint started_by_ = TimePoint::min();  // at the latest; min() if the server has not told
-    TimePoint reached_at_ = TimePoint::min();
-    std::size_t* past_grace_ = nullptr;
-    std::size_t run_id_ = 0;                  // its hash; 0 if the server has not told
+    History* history_;
+    TimePoint started_by_;                    // at the latest; min() if the server has not told
+    std::size_t run_id_;                      // see `hash_of_run_id`
+    TimePoint waits_since_;                   // until the first reply
+    bool follows_outage_;                     // likewise
     TimePoint loaded_by_ = TimePoint::min();  // the reply after the last LOADING
+    std::optional<Stall> stall_;              // the first one, while the age is unknown
     std::optional<std::uint64_t> question_;   // the one in flight
     bool is_loading_ = false;                 // by its last reply
-    bool must_ask_ = false;
-    bool is_settled_ = true;
+    bool must_ask_;
+    bool is_settled_ = false;
 };
 
 }  // namespace kunci::detail::redis

@@ -35,6 +35,8 @@ class Session {
 
     /// When the server has started at the latest, if the login has asked for that.
     std::optional<TimePoint> server_started_by;
+    /// See `hash_of_run_id`. From the same reply.
+    std::size_t server_run_id = 0;
 
     [[nodiscard]] int fd() const noexcept { return stream_.fd(); }
     [[nodiscard]] bool is_tls() const noexcept { return stream_.is_tls(); }
