@@ -80,6 +80,7 @@ TEST_F(Redundancy, server_that_refuses_writes_is_told_with_its_words) {
         const OutOfMemory full{servers_[2]};
         const auto missed = lock_until_told(Kind::server_missed);
         EXPECT_EQ(missed.event.error, Errc::out_of_memory) << repeat_if_stalled(500ms) << missed.detail;
+        EXPECT_TRUE(missed.detail.contains(address())) << missed.detail;
     }
     lock_until_told(Kind::server_back);
 }

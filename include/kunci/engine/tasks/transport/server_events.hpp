@@ -34,8 +34,9 @@ class ServerEvents {
             std::unique_lock lock{mutex_};
             const auto change = nodes_[index].take_change(now);
             if (!change) continue;
-            const protocol::Verdict cause = nodes_[index].cause();
+            protocol::Verdict cause = nodes_[index].cause();
             lock.unlock();
+            cause.node = index;
             const bool missed = change == protocol::NodeHealth::Change::missed;
             std::string server = transport.address(index);
             const std::string words =
