@@ -64,7 +64,7 @@ class Backlog : Workload {
 
     /// The client's own limit, and the locks that it takes until it knows of the trouble.
     [[nodiscard]] static std::size_t most_owed(Trouble trouble) {
-        return trouble <= Trouble::turning_away ? 1000 + 1500 : 4000 + 2000;
+        return trouble <= Trouble::turning_away ? 1000 + 1500 : 4000 + 1000;
     }
 
     [[nodiscard]] static testing::World calm(testing::World world, std::uint64_t seed) {
