@@ -187,16 +187,25 @@ TEST_F(EarlyClaim, is_withheld_from_a_backlogged_node_and_follows_soon_after_the
     EXPECT_EQ(tenure.next_request(tenure.wake_at()).value().verb, Verb::claim);
 }
 
-TEST_F(EarlyClaim, is_withheld_for_as_long_as_the_backlog_lasts_and_so_is_the_regular_claim) {
+TEST_F(EarlyClaim, is_withheld_for_only_a_refresh_interval_so_the_guard_outlasts_another_node) {
     s_.answer(acquire_bare_quorum(), LeaseScript::taken());
     s_.lease.withhold_acquires_from(kunci::detail::NodeSet::of(2));
-    while (s_.lease.wake_at() < granted_at_ + 8s) {
+    const LeaseTerms& terms = s_.lease.terms();
+    TimePoint claimed_at = TimePoint::max();
+    while (s_.lease.phase() == LeasePhase::held && s_.now < granted_at_ + 2 * terms.ttl) {
         s_.now = s_.lease.wake_at();
-        ASSERT_TRUE(s_.idle());
+        for (const Request& each : s_.requests()) {
+            if (each.verb == Verb::claim) {
+                claimed_at = s_.now;
+                s_.answer(each, LeaseScript::claimed());
+            } else {
+                s_.answer(each, each.node == 0 ? LeaseScript::unreachable() : extended());
+            }
+        }
     }
-    s_.lease.withhold_acquires_from({});
-    EXPECT_EQ(next().verb, Verb::claim);
-    EXPECT_LE(s_.now, granted_at_ + 9s);
+    EXPECT_EQ(s_.lease.phase(), LeasePhase::held);
+    EXPECT_GE(claimed_at, granted_at_ + terms.refresh_interval());
+    EXPECT_LE(claimed_at, granted_at_ + terms.refresh_interval() + 1s);
 }
 
 TEST_F(EarlyClaim, does_not_hide_that_the_quorum_had_gone_before_it) {

@@ -33,13 +33,13 @@ Kind with_keys(std::size_t keys, std::size_t nodes) {
     };
 }
 
-/// The acquire may still arrive on `node`, so its release has follow-ups. The other nodes have granted it.
-Kind in_doubt(std::size_t nodes = 1, NodeIndex node = 0) {
+/// The acquire may still arrive on the first node, so its release has follow-ups. The other nodes have granted it.
+Kind in_doubt(std::size_t nodes = 1) {
     return [=](const std::string& token) {
         LeaseScript script{{.nodes = nodes}, token};
         script.lease.begin({});
         for (const Request& request : script.requests()) {
-            if (request.node != node) script.answer(request, LeaseScript::ok());
+            if (request.node != 0) script.answer(request, LeaseScript::ok());
         }
         return script.lease;
     };
@@ -303,6 +303,18 @@ TEST(BacklogTest, of_a_node_counts_after_many_releases_and_a_stall_and_until_its
         rig.now = stalled_at;
         rig.answer(rig.requests().at(0), LeaseScript::integer(0));
         EXPECT_TRUE(rig.owed.backlogged_nodes(rig.now).empty());
+    }
+}
+
+TEST(BacklogTest, of_a_node_that_answers_with_other_errors_counts_only_when_it_is_full) {
+    for (const char* error : {"NOPERM No permissions to access a key", "ERR the quota is used up"}) {
+        Rig rig{3};
+        rig.add(with_keys(1, 3), any_limit - 1);
+        rig.run_while_first_node_says(LeaseScript::error(error));
+        rig.now += times::shortest_stall;
+        EXPECT_TRUE(rig.owed.backlogged_nodes(rig.now).empty()) << error;
+        rig.add(with_keys(1, 3));
+        EXPECT_EQ(rig.owed.backlogged_nodes(rig.now), NodeSet::of(0)) << error;
     }
 }
 
