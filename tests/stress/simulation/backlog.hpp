@@ -62,9 +62,9 @@ class Backlog : Workload {
         return static_cast<Trouble>(seed % troubles);
     }
 
-    /// The client's own limit, and the locks that it takes until it knows of the trouble.
-    [[nodiscard]] static std::size_t most_owed(Trouble trouble) {
-        return trouble <= Trouble::turning_away ? 1000 + 1500 : 4000 + 1000;
+    /// The client's own limit for each of the `servers` in trouble, and the locks that it takes until it knows of that.
+    [[nodiscard]] static std::size_t most_owed(Trouble trouble, std::size_t servers = 1) {
+        return trouble <= Trouble::turning_away ? 1000 * servers + 1500 : 4000 * servers + 1000;
     }
 
     [[nodiscard]] static testing::World calm(testing::World world, std::uint64_t seed) {
@@ -141,10 +141,9 @@ class Backlog : Workload {
                 "a lock and its release have taken " + in_words(took));
     }
 
-    /// Each further server in trouble may have begun its backlog later.
     void check_backlog() {
         const std::size_t owed = client_.most_owed_releases();
-        if (owed <= most_owed(trouble_) + 1000 * (world().servers / 2 - 1)) return;
+        if (owed <= most_owed(trouble_, world().servers / 2)) return;
         require(false, "backlog",
                 "the client owes " + std::to_string(owed) + " releases after " + std::to_string(locks_) +
                     " locks");
