@@ -149,8 +149,11 @@ class LockOperations {
     ///     auto both = locks.lock_all({from, to}, {.ttl = 5s, .wait_timeout = 2s});
     ///
     /// It takes the keys in the order of their bytes, and keeps only earlier keys while it waits for one. So two calls
-    /// cannot deadlock, in whatever order they name the keys. More than 8 keys are sent in batches while they are free.
-    /// A key that is named twice counts once. There may be from 1 to 10 000 keys, in any slots of a cluster.
+    /// cannot deadlock, in whatever order they name the keys. A key that is named twice counts once. There may be from
+    /// 1 to 10 000 keys, in any slots of a cluster.
+    ///
+    /// The first key goes alone, and the others in batches while they are free. Without a `wait_timeout`, up to 8 keys
+    /// go one by one, so that two such calls with keys in common do not both fail.
     ///
     /// All options apply to each key, but `LockOptions::wait_timeout` is for the whole call. When it is over, each
     /// remaining key still gets one attempt. A failure releases what was taken, and ignores `hold_at_least`. The times

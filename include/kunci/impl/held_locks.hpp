@@ -51,9 +51,7 @@ class HeldLocks {
         const auto is_held = [this](std::size_t index) {
             return tenures_[index]->remaining() > Duration::zero();
         };
-        std::size_t granted = 0;
-        for (auto step = KeyWalk::Step::acquire; step != KeyWalk::Step::succeed;
-             step = walk.after_grant(clock_.now(), is_held, granted)) {
+        for (auto step = KeyWalk::Step::acquire; step != KeyWalk::Step::succeed;) {
             if (step == KeyWalk::Step::fail) {
                 if (error == nullptr) throw walk.loss();
                 *error = make_error_code(Errc::lease_lost);
@@ -62,9 +60,11 @@ class HeldLocks {
             abandon(walk.taken());
             tenures_.resize(walk.taken());
             if (walk.batch().empty() && !acquire_alone(engine, walk, if_held, error)) return false;
-            granted = walk.batch().empty() ? 1 : engine.try_batch(walk, options, tenures_);
+            const std::size_t granted = walk.batch().empty() ? 1 : engine.try_batch(walk, options, tenures_);
             set_loss_lines(tenures().subspan(walk.taken()), LossLine::never);  // the walk deals with a loss
             walk.note_put_off(engine.put_off_until());
+            step = walk.after_grant(clock_.now(), is_held, granted);
+            time_per_key_ = walk.time_per_key();
         }
         for (const auto& each : tenures_) each->stop_at_loss(lost_);
         set_loss_lines(tenures_, LossLine::at_once);
@@ -92,7 +92,7 @@ class HeldLocks {
 
     [[nodiscard]] bool release(std::error_code* error) {
         KUNCI_ASSERT(error == nullptr || !*error);
-        const Releases releases = tenures_.front()->release_all(tenures_, nullptr);
+        const Releases releases = tenures_.front()->release_all(tenures_, nullptr, time_per_key_);
         const bool were_ours = releases.ours != 0 && (released_ += releases.ours) == tenures_.size();
         if (!releases.error) return were_ours;
         if (error == nullptr) std::rethrow_exception(releases.exception);
@@ -106,7 +106,7 @@ class HeldLocks {
         const os::CancellationDeferred deferred;
         GuardEnd end{.is_used = is_used_};
         try {
-            end.has_failed = locks.size() > 1 && locks.front()->release_all(locks, &end).error;
+            end.has_failed = locks.size() > 1 && locks.front()->release_all(locks, &end, time_per_key_).error;
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; they are released one by one
         }
         abandon_each(end, first);
@@ -135,6 +135,7 @@ class HeldLocks {
     std::vector<std::shared_ptr<HeldLock>> tenures_;  // in the order of the keys
     std::stop_source lost_;
     std::atomic<std::size_t> released_{0};  // over all calls, because a repeated release finds some keys gone
+    Duration time_per_key_ = Duration::max();
     bool is_used_ = false;
 };
 

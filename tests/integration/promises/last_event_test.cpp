@@ -138,13 +138,15 @@ TEST_P(LastEvent, is_the_failed_release_of_a_destructor_and_not_its_retry_in_the
 
 TEST_P(LastEvent, comes_for_each_key_of_a_guard_even_if_the_first_release_fails) {
     {
-        const Guard guard = locks_->lock_all({"a", "b"}, lasting);
-        EXPECT_EQ(observer_.held(), 2);
+        std::vector<std::string> keys{"a", "z"};
+        while (keys.size() < 17) keys.push_back(numbered(keys.size()));  // "a" is beyond the first releases
+        const Guard guard = locks_->lock_all(keys, lasting);
+        EXPECT_EQ(observer_.held(), 17);
         forbid_releases();
     }
-    ASSERT_TRUE(ends("a") && ends("b"));
+    ASSERT_TRUE(ends("a") && ends("z"));
     finish();
-    EXPECT_EQ(ends_of("b"), Names{"release_failed"});
+    EXPECT_EQ(ends_of("z"), Names{"release_failed"});
     EXPECT_EQ(ends_of("a"), Names{is_async() ? "release_failed" : "abandoned"});
 }
 

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <array>
 #include <future>
-#include <utility>
 
 namespace kunci::test::promises::several_keys {
 
@@ -240,58 +239,55 @@ class KeysInBatches : public OnEachForm {
         return poll_until([&] { return taken() == count; }, in_the_end);
     }
 
-    /// Starts `call`, and lets it have the replies that it needs for its first event of `kind`, but no later ones.
-    template <typename Call>
-    auto with_replies_until(Kind kind, Call call) {
+    /// Starts a `lock_all`, and lets it have the replies that it needs for its first key, but no later ones.
+    std::future<Guard> with_first_key(Client& locks, const LockOptions& options) {
         hold(Way::to_client);
-        // The call begins at one end. A look at all keys would lengthen its round trip.
-        const auto ends = [&] {
-            return std::pair{servers_.is_taken(keys_.front()), servers_.is_taken(keys_.back())};
-        };
-        const auto before = ends();
-        const std::size_t events = observer_.count(kind);
-        auto result = std::async(std::launch::async, call);
-        EXPECT_TRUE(poll_until([&] { return ends() != before; }, in_the_end));
+        const std::size_t grants = observer_.count(Kind::acquired);
+        auto result = std::async(std::launch::async,
+                                 [this, &locks, options] { return locks.lock_all(keys_, options); });
+        EXPECT_TRUE(poll_until([&] { return servers_.is_taken(keys_.front()); }, in_the_end));
         hold(Way::to_server);
         let_go(Way::to_client);
-        EXPECT_TRUE(observer_.await(kind, events + 1));
+        EXPECT_TRUE(observer_.await(Kind::acquired, grants + 1));
         hold(Way::to_client);
         let_go(Way::to_server);
         return result;
     }
 
-    const std::vector<std::string> keys_ = many_keys(17);
+    std::vector<std::string> keys_ = many_keys(17);
     const LockOptions patient_{.ttl = 1h, .wait_timeout = 5min};
 };
 INSTANTIATE_TEST_SUITE_P(On, KeysInBatches, ::testing::ValuesIn(joined(all_forms, both_kinds)), name_of_form);
 
 // redisson/redisson#1970
-TEST_P(KeysInBatches, are_taken_in_two_round_trips_and_released_in_two) {
+TEST_P(KeysInBatches, are_taken_in_two_round_trips_and_released_in_one) {
     Client locks = relayed_client(observed(5min));
-    for (const bool by_destructor : {false, true}) {
-        auto taking = with_replies_until(Kind::acquired, [&] { return locks.lock_all(keys_, patient_); });
-        EXPECT_TRUE(taken_become(keys_.size()));
-        servers_.heal();
-        std::optional all{taking.get()};
-        auto ending = with_replies_until(Kind::released, [&] {
-            EXPECT_TRUE(by_destructor || all->release());
-            all.reset();
-        });
-        // A destructor has 5 s, so it sends fewer than 16 keys after a round trip of over 156 ms.
-        EXPECT_TRUE(taken_become(0)) << repeat_if_stalled(25ms);
-        servers_.heal();
-        ending.get();
-        EXPECT_TRUE(servers_.become_empty(in_the_end));
-        EXPECT_TRUE(poll_until([&] { return observer_.held() == 0; }, in_the_end));
+    for (const std::size_t count : {2U, 8U, 16U}) {
+        keys_ = many_keys(count);
+        for (const bool by_destructor : {false, true}) {
+            auto taking = with_first_key(locks, patient_);
+            EXPECT_TRUE(taken_become(count)) << count;
+            servers_.heal();
+            std::optional all{taking.get()};
+            hold(Way::to_client);
+            auto ending = std::async(std::launch::async, [&] {
+                EXPECT_TRUE(by_destructor || all->release());
+                all.reset();
+            });
+            // A destructor has 5 s, so it sends fewer keys if their batch has taken over a second.
+            EXPECT_TRUE(taken_become(0)) << repeat_if_stalled(250ms) << count;
+            servers_.heal();
+            ending.get();
+            EXPECT_TRUE(servers_.become_empty(in_the_end));
+            EXPECT_TRUE(poll_until([&] { return observer_.held() == 0; }, in_the_end));
+        }
     }
 }
 
 TEST_P(KeysInBatches, leave_nothing_if_a_batch_is_cancelled) {
     Client locks = relayed_client(observed(5min));
     std::stop_source cancel;
-    auto result = with_replies_until(Kind::acquired, [&] {
-        return locks.lock_all(keys_, {.ttl = 1h, .hold_at_least = 1h, .cancel = cancel.get_token()});
-    });
+    auto result = with_first_key(locks, {.ttl = 1h, .hold_at_least = 1h, .cancel = cancel.get_token()});
     EXPECT_TRUE(taken_become(keys_.size()));
     cancel.request_stop();
     EXPECT_TRUE(observer_.await(Kind::failed));
@@ -399,15 +395,34 @@ TEST(SeveralKeysInACluster, may_be_on_different_masters_within_a_batch) {
 }
 
 // mike-marcacci/node-redlock#64
-TEST(SeveralKeysInACluster, may_be_on_different_masters) {
-    const Cluster cluster;
-    const std::vector<std::string> keys{cluster.key_of_first(), cluster.key_of_second()};
+TEST(SeveralKeysInACluster, are_taken_in_two_round_trips_and_released_in_one_on_different_masters) {
+    const Cluster cluster{{.masters = 3}};
+    ClusterNode& first = cluster.node(0);
+    ClusterNode& middle = cluster.node(1);
+    ClusterNode& last = cluster.node(2);
+    const auto comes_to_have = [](const ClusterNode& master, std::size_t keys) {
+        return poll_until([&] { return master.cli({"DBSIZE"}) == std::to_string(keys); }, in_the_end);
+    };
+    const LockOptions patient{.ttl = 1h, .wait_timeout = 5min};
     for (const auto& runtime : {blocking_runtime(false), asio_runtime(), callback_runtime()}) {
-        Client locks = runtime->client({cluster.url()}, {}, unhurried);
-        Guard both = locks.lock_all(keys, {.wait_timeout = 10s, .fencing = true});
-        EXPECT_EQ(cluster.first().cli({"EXISTS", "lock:" + keys[0]}), "1");
-        EXPECT_EQ(cluster.second().cli({"EXISTS", "lock:" + keys[1]}), "1");
-        EXPECT_TRUE(both.release());
+        Client locks = runtime->client({cluster.url()}, {}, {.operation_timeout = 5min});
+        for (const std::size_t count : {2U, 8U}) {
+            std::vector keys{cluster.name_on(first, "a"), cluster.name_on(last, "z")};
+            while (keys.size() < count) keys.push_back(cluster.name_on(middle, numbered(keys.size())));
+
+            // The last key does not wait for the reply to the second one, and the first not for that to the last.
+            middle.pause();
+            auto taking = std::async(std::launch::async, [&] { return locks.lock_all(keys, patient); });
+            EXPECT_TRUE(comes_to_have(first, 1) && comes_to_have(last, 1)) << count;
+            middle.resume();
+            Guard all = taking.get();
+            EXPECT_TRUE(comes_to_have(middle, count - 2));
+            last.pause();
+            auto ending = std::async(std::launch::async, [&] { return all.release(); });
+            EXPECT_TRUE(comes_to_have(first, 0) && comes_to_have(middle, 0)) << count;
+            last.resume();
+            EXPECT_TRUE(ending.get());
+        }
     }
 }
 

@@ -459,6 +459,28 @@ TEST_CASE("a guard ends within seconds on silent servers, though its options hav
     CHECK(simulation.now() < 20s);  // the client has ended, too
 }
 
+TEST_CASE("the first releases of lock_all go together only as far as the link was fast enough") {
+    const auto round_trips_to_release = [](kunci::Duration lag) {
+        Simulation simulation{
+            {.servers = 1, .client = {}, .likelihoods = Likelihoods::none(), .longest_latency = 1ms}};
+        simulation.delay(0, 0, lag);
+        auto& client = simulation.client(0);
+        kunci::Duration took{0};
+        client.start([&] {
+            CHECK(client.locks().lock("warm-up").release());
+            auto all = client.locks().lock_all({"a", "b", "c"}, {.wait_timeout = 1min});
+            const kunci::Duration begun = simulation.now();
+            CHECK(all.release());
+            took = simulation.now() - begun;
+        });
+        simulation.run();
+        return took / lag;
+    };
+    CHECK(round_trips_to_release(50ms) == 1);
+    // If that time is spent on each key, three of them overrun the operation_timeout.
+    CHECK(round_trips_to_release(400ms) == 3);
+}
+
 TEST_CASE("a waiter does not rely on waiters whose ttl is too short for the way to the servers") {
     const auto servers = GENERATE(1U, 3U);
     Simulation simulation{{.servers = servers, .likelihoods = Likelihoods::none()}};

@@ -126,6 +126,27 @@ TEST_F(KeyWalks, repeat_only_a_try_that_the_end_of_the_wait_has_cut_short) {
     EXPECT_FALSE(tries_again(3s, Errc::no_answer, 3s));
 }
 
+TEST_F(KeyWalks, batch_a_few_keys_only_while_they_may_wait) {
+    const auto batch_after_first_key = [&](Duration wait) {
+        KeyWalk walk{keys_, {.wait_timeout = wait}, start_, 2s};
+        EXPECT_TRUE(walk.batch().empty());
+        EXPECT_EQ(walk.after_grant(start_ + 10ms, all_held), Step::acquire);
+        return walk.batch().size();
+    };
+    EXPECT_EQ(batch_after_first_key(1s), 2U);
+    EXPECT_EQ(batch_after_first_key(10ms), 0U);
+    EXPECT_EQ(batch_after_first_key(0s), 0U);
+}
+
+TEST_F(KeyWalks, measure_the_link_by_the_last_step_with_a_grant) {
+    KeyWalk walk{keys_, {.wait_timeout = 1min}, start_, 2s};
+    EXPECT_EQ(walk.after_grant(start_ + 10ms, all_held), Step::acquire);
+    EXPECT_EQ(walk.after_grant(start_ + 10ms, all_held, 0), Step::acquire);  // a batch that was not sent
+    EXPECT_EQ(walk.time_per_key(), 10ms);
+    EXPECT_EQ(walk.after_grant(start_ + 910ms, all_held), Step::acquire);
+    EXPECT_EQ(walk.time_per_key(), 900ms);
+}
+
 class LongKeyWalks : public KeyWalks {
   protected:
     using Sizes = std::vector<std::size_t>;

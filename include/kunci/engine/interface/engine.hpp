@@ -68,9 +68,9 @@ class HeldLock {
 
     [[nodiscard]] virtual bool release(std::error_code* error) = 0;
     /// Releases `locks`, which are of the same guard as this one, from the last to the first. With an `end`, it may
-    /// leave some to `abandon`, which must follow for all.
+    /// leave some to `abandon`, which must follow for all. `time_per_key`: see `KeyWalk`.
     [[nodiscard]] virtual Releases release_all(std::span<const std::shared_ptr<HeldLock>> locks,
-                                               const GuardEnd* end) = 0;
+                                               const GuardEnd* end, Duration time_per_key) = 0;
     /// Releases the lock. A failed release is retried in the background. No code of this tenure runs
     /// afterwards.
     virtual void abandon(GuardEnd& end) noexcept = 0;

@@ -89,6 +89,8 @@ class KeyWalk {
     [[nodiscard]] std::size_t taken() const { return index_; }
     [[nodiscard]] const std::string& key() const { return keys_[index_]; }
     [[nodiscard]] std::span<const std::string> batch() const { return {&key(), size_ > 1 ? size_ : 0}; }
+    /// What a key has taken in the last step with a grant. That may include a wait, so the link is at least as fast.
+    [[nodiscard]] Duration time_per_key() const { return time_per_key_; }
 
     /// The caller's options, with the rest of the one wait. Once that is over, each key still gets one try.
     [[nodiscard]] LockOptions options_at(TimePoint now) const {
@@ -115,8 +117,9 @@ class KeyWalk {
     [[nodiscard]] Step after_grant(TimePoint now, IsHeld is_held, std::size_t granted = 1) {
         const Duration took = now - std::exchange(step_began_, now);
         const Duration time = std::min(timeout_, options_.ttl.value() / 4);  // a batch delays refreshes
-        const bool may_batch = keys_.size() > few && granted == size_;
+        const bool may_batch = (keys_.size() > few || now < ends_at_) && granted == size_;
         const std::size_t next = may_batch ? next_batch_size(size_, took, time) : 1;
+        if (granted > 0) time_per_key_ = took / static_cast<Duration::rep>(granted);
         index_ += granted;
         spare_tries_ = spare_tries_ + granted - (size_ - granted);
         size_ = std::max<std::size_t>(std::min({next, spare_tries_, keys_.size() - index_}), 1);
@@ -136,7 +139,7 @@ class KeyWalk {
     }
 
   private:
-    // So many keys go one by one. A batch would save them little, and may make another caller's try fail.
+    // Without a wait, so many keys go one by one. A batch takes keys behind a busy one, so two tries could both fail.
     static constexpr std::size_t few = 8;
 
     const SortedKeys& keys_;
@@ -146,6 +149,7 @@ class KeyWalk {
     TimePoint ends_at_ = planned_end_;
     const Duration timeout_;
     TimePoint step_began_;
+    Duration time_per_key_ = Duration::max();
     std::size_t size_ = 1;  // the first key goes alone, so that it decides between callers with the same keys
     // How many tries batches may still make in vain. Each grant earns one, so that batches never stop growing.
     std::size_t spare_tries_ = keys_.size();

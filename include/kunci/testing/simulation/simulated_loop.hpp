@@ -159,7 +159,8 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
             return call->report(error);
         }
         kunci::detail::Releases release_all(std::span<const std::shared_ptr<HeldLock>> locks,
-                                            const kunci::detail::GuardEnd* end) override {
+                                            const kunci::detail::GuardEnd* end,
+                                            Duration /*time_per_key*/) override {
             kunci::detail::Releases sum;
             for (std::size_t i = locks.size(); end == nullptr && i-- > 0;) {
                 try {

@@ -30,7 +30,7 @@ inline const Duration operation_timeout = ClientOptions{}.operation_timeout.valu
     return sum;
 }
 
-/// Up to 8 keys go one by one, and more in a few batches. Either may need a script's text, or a fencing token. On a link
+/// Up to 8 keys may go one by one, and more in a few batches. Either may need a script's text, or a fencing token. On a link
 /// that is slow for the `ttl`, the batches are small, or there are none.
 [[nodiscard]] inline Duration time_for_all_keys(const Scenario& scenario, const Callers& callers) {
     const Duration step = (scenario.fencing ? 2 : 1) * scenario.longest_round_trip();
