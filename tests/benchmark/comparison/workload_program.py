@@ -52,6 +52,10 @@ class Program:
     def cases(self) -> list[str]:
         return self.output_of([str(self.path.absolute()), "--list"])
 
+    def round_trips(self) -> dict[str, str]:
+        """Such as "2+1" for "lock_all_2/redlock/blocking"."""
+        return dict(line.split() for line in self.output_of([str(self.path.absolute()), "--round-trips"]))
+
     def command(self, case: str, *seeds: int) -> list[str]:
         offset = ["--simulation-offset", str(self.simulation_offset)] if self.simulation_offset else []
         return [str(self.path.absolute()), case, *offset, *map(str, seeds)]

@@ -2,6 +2,7 @@
 // API that both have.
 #include "cases.hpp"
 #include "measure.hpp"
+#include "round_trips.hpp"
 #include "support/number_of.hpp"
 
 #include <cstddef>
@@ -17,11 +18,13 @@ namespace {
 using namespace kunci::comparison;
 
 constexpr const char* usage = R"(usage: kunci_workloads --list
+       kunci_workloads --round-trips
        kunci_workloads CASE [--trace] [--simulation-offset N] [--planted-cost] SEED...
 
 Lists the cases, or prints a row of figures for each seed of one case. --trace also prints each event of the simulation.
 --simulation-offset adds N to the seed of the simulation, and leaves the workload as it is.
 --planted-cost adds a needless request to each call, which the comparison must find.
+--round-trips prints the round trips of each feature, before the work and after it.
 )";
 
 struct Settings {
@@ -70,6 +73,8 @@ int main(int argc, char** argv) try {
     const std::vector<std::string> arguments{argv + 1, argv + argc};
     if (!arguments.empty() && arguments.front() == "--list") {
         for (const auto& each : all_cases()) std::cout << each.first << '\n';
+    } else if (!arguments.empty() && arguments.front() == "--round-trips") {
+        print_round_trips(std::cout);
     } else {
         print_rows(parse(arguments));
     }

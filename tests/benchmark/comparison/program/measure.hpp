@@ -22,19 +22,19 @@
 
 namespace kunci::comparison {
 
-[[nodiscard]] inline testing::World world_of(const Case& measured) {
+[[nodiscard]] inline testing::World world_of(const Conditions& conditions, std::size_t clients) {
     // The simulation adds up to a quarter to each latency, so an eighth on average. With equal bounds, its seed has no
     // say in how far away a server is.
-    const Duration latency = scaled(measured.conditions.round_trip / 2, 1 / 1.125);
-    return {.servers = measured.conditions.servers,
-            .clients = measured.workload.clients,
+    const Duration latency = scaled(conditions.round_trip / 2, 1 / 1.125);
+    return {.servers = conditions.servers,
+            .clients = clients,
             .lock = {},
             .client = {},
             .likelihoods = testing::Likelihoods::none(),
             .shortest_latency = latency,
             .longest_latency = latency,
             .clock_error = 0,
-            .event_loop = measured.conditions.mode == Mode::event_loop};
+            .event_loop = conditions.mode == Mode::event_loop};
 }
 
 /// The clients then stay for a `ttl`, because what they send after the last release is a cost too.
@@ -94,7 +94,8 @@ struct Seeds {
 [[nodiscard]] inline Figures measure(const Case& measured, Seeds seeds, bool has_planted_cost,
                                      std::ostream* trace) {
     const bool is_real = measured.conditions.mode == Mode::real_redis;
-    testing::Simulation simulation{world_of(measured), seeds.simulation, trace};
+    testing::Simulation simulation{world_of(measured.conditions, measured.workload.clients), seeds.simulation,
+                                   trace};
     // Most cases get few seeds. Together they still see each server far away, and many timings of the faults.
     Random of_case{seeds.workload, name_of(measured.workload, measured.conditions)};
     Run run{simulation, measured.conditions, Random{seeds.workload},
