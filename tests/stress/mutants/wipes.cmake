@@ -37,4 +37,5 @@ change(engine/protocol/quorum/quorum_wait.hpp "now + times::first_claim_pause"
     "ORIGINAL * (MUTANT ? 10 : 1)")
 
 mutant(late_restore "a missing key is restored at once" ${lost} WITHIN 300)
-change(engine/protocol/refresh/refresh_plan.hpp "plan_extra(node, terms, now);" "if (!MUTANT) ORIGINAL")
+change(engine/protocol/refresh/refresh_plan.hpp "plan_regular(node, terms, now);\n        plan_extra(node, terms, now);"
+    "plan_regular(node, terms, now); if (!MUTANT) plan_extra(node, terms, now);")
