@@ -123,6 +123,18 @@ inline constexpr std::string_view waiters_prefix =
     return companion_key("waiters-alive:", lock_key);
 }
 
+inline constexpr std::string_view claim_suffix = "}@kunci-claim";
+
+/// Returns the key of a claim ahead. It begins with the lock key, so that only a user with the right to that can read it.
+[[nodiscard]] inline std::string key_of_claim(std::string_view lock_key) {
+    return std::string{lock_key}.append("{").append(lock_key).append(claim_suffix);
+}
+
+/// Whether that key is in the slot of the lock.
+[[nodiscard]] constexpr bool has_key_of_claim(std::string_view lock_key) {
+    return !hash_tag_of(lock_key).empty() || lock_key.find_first_of("{}") == std::string_view::npos;
+}
+
 /// See `FencedStore::mark_of`.
 [[nodiscard]] inline CompanionKey fenced_mark(std::string_view key) {
     return companion_key("fenced:", key);

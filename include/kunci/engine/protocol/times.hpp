@@ -29,6 +29,7 @@ inline constexpr Duration keys_outlive_entry = in_lua(scripts::waiter_functions,
 inline constexpr Duration shortest_reservation = in_lua(scripts::turn_functions, "SHORTEST_RESERVATION_MS");
 inline constexpr Duration time_to_subscribe_again = in_lua(scripts::entry_functions, "GRACE_MS");
 inline constexpr Duration time_to_queue_again = in_lua(scripts::waiter_functions, "RETURN_MS");
+inline constexpr Duration claim_ahead = in_lua(scripts::waiter_functions, "AHEAD_MS");
 inline constexpr Duration gap = in_lua(scripts::gap_constants, "GAP_MS");
 inline constexpr Duration gap_period = in_lua(scripts::gap_functions, "GAP_PERIOD_MS");
 inline constexpr Duration shortest_gap_period = in_lua(scripts::gap_functions, "SHORTEST_PERIOD_MS");

@@ -5,6 +5,7 @@
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/engine/protocol/acquire/gaps/own_gaps.hpp>
 #include <kunci/engine/protocol/acquire/gaps/repeated_tries.hpp>
+#include <kunci/engine/protocol/acquire/lock_notes.hpp>
 #include <kunci/engine/protocol/acquire/queue/channel.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_findings.hpp>
 #include <kunci/engine/protocol/acquire/queue/queue_news.hpp>
@@ -13,6 +14,7 @@
 #include <kunci/engine/protocol/acquire/wait/line.hpp>
 #include <kunci/engine/protocol/acquire/wait/line_member.hpp>
 #include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>
@@ -24,6 +26,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <variant>
 
 namespace kunci::detail::tasks {
 
@@ -154,7 +157,8 @@ class Lines {
                     name_.second == 1 ? lines_.gap_clocks_.take(name_.first) : protocol::OwnGaps{};
                 line_ = &table.of_name
                              .try_emplace({std::string{name_.first}, name_.second}, table.news(),
-                                          member_.caller.terms(), seed_, own_gaps)
+                                          member_.caller.terms(), seed_, own_gaps,
+                                          lines_.hot_.find(name_.first, lines_.clock_.now()) != nullptr)
                              .first->second;
                 table_ = &table;
                 lines_.size_ = table.of_name.size();
@@ -174,6 +178,7 @@ class Lines {
             if (line_->entry().ticket != 0) lines_.recent_.note(name_.first, line_->entry().ticket, now);
             const bool is_granted = member_.caller.state() == protocol::Caller::State::granted;
             if (is_granted) lines_.gap_clocks_.keep(name_.first, line_->own_gaps());
+            if (name_.second == 1) lines_.note_heat(name_.first, line_->is_hot() && is_granted, now);
             table_->of_name.erase(table_->of_name.find(name_));
             lines_.size_ = table_->of_name.size();
         }
@@ -262,6 +267,12 @@ class Lines {
     }
 
   private:
+    void note_heat(std::string_view key, bool is_hot, TimePoint now) noexcept {
+        auto* note = hot_.find(key, now);
+        if (note != nullptr) hot_.drop(*note);
+        if (is_hot) hot_.keep(hot_.oldest_for(key), key, saturating_add(now, protocol::times::recent_queue));
+    }
+
     void tell_of_release(std::string_view key, const auto& tell) {
         if (present_ == 0) return;
         ++releases_;
@@ -291,6 +302,7 @@ class Lines {
     std::atomic<std::uint64_t> releases_{0};  // counted only during a visit
     PerProcess<Table> table_;
     protocol::RecentQueues recent_;
+    protocol::LockNotes<std::monostate, 4> hot_;  // see `protocol::Line::is_hot`
     protocol::GapClocks gap_clocks_;
     protocol::RepeatedTries repeated_tries_;
 };

@@ -47,7 +47,8 @@ inline constexpr std::string_view long_notice_mark = "00000000000000000000000000
         "fence:",       "fenced:",        "fenced-value:", history_prefix,
         waiters_prefix, "waiters-order:", "waiters-alive:"};
     return key.ends_with(last_runs_suffix) || key.ends_with(next_run_suffix) ||
-           key.ends_with(run_request_suffix) || std::ranges::any_of(prefixes, is_companion);
+           key.ends_with(run_request_suffix) || key.ends_with(claim_suffix) ||
+           std::ranges::any_of(prefixes, is_companion);
 }
 
 }  // namespace kunci::detail::admin
