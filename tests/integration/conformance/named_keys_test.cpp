@@ -66,6 +66,18 @@ TEST_P(NamedKeys, waiter_is_promised_a_message_only_if_the_release_sends_one) {
     EXPECT_EQ(is_sent, !must_be_named());
 }
 
+TEST_P(NamedKeys, release_that_cannot_read_a_claim_ahead_reserves_the_lock) {
+    RawClient listener = server_.control();
+    listener.command({"SUBSCRIBE", channels.front()});
+    client_.command({"SET", lock_key, holder_, "PX", "60000"});
+    const std::string token = token_of('a', 1, "");
+    run(scripts::queue_up, keys_of_claim_ahead, claim_ahead_of(token));
+    client_.command({"SET", claim_key, waiter_ + ' ' + claim_ahead_of(token).back()});  // so that it lasts
+    client_.command({"DEL", lock_key});  // a release of its own key would begin a gap
+    run(scripts::hand_over, queue_keys, {holder_});
+    EXPECT_EQ(client_.command({"GET", lock_key}).text(), must_be_named() ? waiter_ : token);
+}
+
 INSTANTIATE_TEST_SUITE_P(Rule, NamedKeys, ::testing::Bool(),
                          [](const auto& run) { return run.param ? "of_dragonfly" : "of_redis"; });
 

@@ -39,14 +39,17 @@ inline const std::string mark_key = "waiters:{lock:k}";
 inline const std::string order_key = "waiters-order:{lock:k}";
 inline const std::string alive_key = "waiters-alive:{lock:k}";
 inline const std::string counter_key = "fence:{lock:k}";
+inline const std::string claim_key = "lock:k{lock:k}@kunci-claim";
 inline const Words queue_keys{lock_key, mark_key, order_key, alive_key};
+inline const Words keys_of_claim_ahead{lock_key, mark_key, order_key, alive_key, claim_key};
 inline const Words all_keys{lock_key, mark_key, order_key, alive_key, counter_key};
 
 // Those of a fenced store.
 inline const std::string data_key = "data";
 inline const std::string newest_key = "newest:{data}";
 
-inline const Words compared_keys{lock_key, mark_key, order_key, alive_key, counter_key, data_key, newest_key};
+inline const Words compared_keys{lock_key,  mark_key,    order_key, alive_key,
+                                 claim_key, counter_key, data_key,  newest_key};
 
 /// The clients "a" and "b" listen. The client "c" does not.
 inline const Words channels{"kunci:" + std::string(16, 'a'), "kunci:" + std::string(16, 'b')};
@@ -62,6 +65,14 @@ inline const Words channels{"kunci:" + std::string(16, 'a'), "kunci:" + std::str
         .append(scripts::sha1_hex(kunci::detail::without_label(token)).data(), 16)
         .append(kunci::detail::kind_of(token))
         .append(scripts::waiter_suffix);
+}
+
+inline const std::string receipt(32, 'e');
+
+/// Returns the arguments of a poll that claims ahead. `ticket`: "0" for a new waiter.
+[[nodiscard]] inline Words claim_ahead_of(const std::string& token, const std::string& ticket = "0") {
+    return {name_of(token), ticket,   "100000", "100000",
+            "400000",       "claims", "0",      "170000 " + receipt + ' ' + token};
 }
 
 /// Unlike `to_text`, it shows whether a number is a string.
@@ -89,7 +100,8 @@ struct Stored {
 /// Lua that goes in front of a script, and gives it a clock that the test moves. The first argument is the time in
 /// microseconds. The first key is a hash of the expiries, which the server itself never gets.
 ///
-/// It also has a rule of Dragonfly: a key must be named. Only a lone release may break it.
+/// It also has a rule of Dragonfly: a key must be named. Only a lone release may break it, and a script that
+/// takes a claim ahead out of its key.
 inline constexpr std::string_view clock_of_test = R"lua(
 local real, spread, expiries, micros = redis, table.unpack or unpack, KEYS[1], ARGV[1]
 local KEYS, ARGV, millis = {spread(KEYS, 2)}, {spread(ARGV, 2)}, tonumber(micros:sub(1, -4))
@@ -113,7 +125,8 @@ local function timed(call)
   return function(command, key, ...)
     if command == 'time' then return {micros:sub(1, -7), micros:sub(-6)} end
     if command == 'publish' then return call(command, key, ...) end
-    local is_named = #KEYS == 2
+    local takes_claim = (command == 'get' or command == 'del') and key == 'lock:k{lock:k}@kunci-claim'
+    local is_named = #KEYS == 2 or takes_claim
     for _, each in ipairs(KEYS) do is_named = is_named or each == key end
     assert(is_named, 'undeclared key')
     local exists = real.call('exists', key) == 1
