@@ -1,5 +1,6 @@
 // The callback client: each callback runs once, with its result or the full error, and where the application wants it.
 #include "callback_bench.hpp"
+#include "support/lasting_keys.hpp"
 #include "support/standard_error.hpp"
 
 #include <memory>
@@ -256,7 +257,7 @@ TEST_F(CallbackStop, and_the_destructor_race_with_the_grants_of_many_threads) {
     }
     locks_.reset();
     for (const std::atomic<int>& count : calls) ASSERT_EQ(count, 1);
-    EXPECT_TRUE(server_.command({"KEYS", "lock:*"}).elements().empty());
+    EXPECT_TRUE(lasting_keys(server_, "lock:*").empty());
 }
 
 // ---- on the application's own loop ------------------------------------------------------------------------

@@ -3,6 +3,7 @@
 #include <kunci/asio.hpp>
 #include <kunci/hiredis.hpp>
 
+#include "support/lasting_keys.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/mentions.hpp"
 #include "support/process_facts.hpp"
@@ -32,6 +33,7 @@
 #include <cstdio>
 #include <exception>
 #include <functional>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <stdexcept>
@@ -269,7 +271,7 @@ class Loop {
 }
 
 [[nodiscard]] inline std::int64_t keys_on(const RedisServer& server) {
-    return server.command({"DBSIZE"}).integer();
+    return std::ssize(lasting_keys(server));
 }
 
 /// Call it before a fork. Under a sanitizer, it waits until only so many threads are left, because a thread that

@@ -1,6 +1,7 @@
 // A `RecursiveMutex` on real servers.
 #include <kunci/recursive_mutex.hpp>
 
+#include "support/lasting_keys.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/process_facts.hpp"
 #include "three_nodes.hpp"
@@ -52,7 +53,7 @@ TEST(NestedLocks, exclude_the_threads_of_two_clients_that_take_two_keys) {
     Locks one = client(server);
     Locks other = client(server);
     transfer_in_both_directions(one, other);
-    EXPECT_EQ(server.cli({"KEYS", "lock:*"}), "");
+    EXPECT_TRUE(lasting_keys(server, "lock:*").empty());
 }
 
 TEST(NestedLocks, do_so_on_a_redlock_with_a_dead_server) {
