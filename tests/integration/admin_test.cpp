@@ -118,6 +118,15 @@ TEST_F(Admin, takes_both_prefixes_as_text_and_leaves_out_the_keys_beside_locks) 
     EXPECT_EQ(page.jobs, std::vector<std::string>{"lock:job"});
 }
 
+TEST_F(Admin, lists_no_claim_ahead_as_a_lock) {
+    const LockToken held = locks_.acquire("k");
+    const std::string claim = some_token + "/next waiter 30000 " + some_token + ' ' + some_token;
+    server_.command({"SET", "lock:k{lock:k}@kunci-claim", claim, "EX", "600"});
+    for (const bool names_only : {false, true})
+        EXPECT_EQ(names_in(admin_, {.names_only = names_only}), Names{"k"});
+    EXPECT_EQ(admin_.select({.prefix = "k"}).locks.size(), 1U);
+}
+
 TEST_F(Admin, refuses_bad_arguments_and_survives_any_cursor) {
     EXPECT_THROW(static_cast<void>(admin_.status("")), std::invalid_argument);
     EXPECT_THROW(admin_.break_lock(""), std::invalid_argument);

@@ -4,6 +4,7 @@
 #include <kunci/kunci.hpp>
 
 #include "support/account.hpp"
+#include "support/hot_lock.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/monitor.hpp"
 #include "support/outcomes.hpp"
@@ -12,6 +13,7 @@
 
 #include <gtest/gtest.h>
 
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <future>
@@ -63,6 +65,12 @@ TEST_F(AcknowledgedBy, grants_only_what_the_replicas_have) {
             EXPECT_GT(servers[each].command({"TTL", "lock:k"}).integer(), 60);
         EXPECT_TRUE(locks.release(token));
     }
+}
+
+// No replica would have confirmed a grant by a receipt.
+TEST_F(AcknowledgedBy, lets_no_waiter_of_a_hot_lock_claim_ahead) {
+    std::array clients{needing(1), needing(1)};
+    EXPECT_TRUE(take_hot_turns(master, clients).keys_of_claims.empty());
 }
 
 TEST_F(AcknowledgedBy, sends_wait_behind_a_grant_on_its_connection_and_nowhere_else) {
