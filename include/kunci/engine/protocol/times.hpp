@@ -135,6 +135,8 @@ inline constexpr Duration head_start = 5ms;
 inline constexpr Duration longest_leaving = 3s;
 /// For so long after a client has left a queue, its next wait starts there.
 inline constexpr Duration recent_queue = 5s;
+/// For so long after its ACL has refused a claim ahead, a client sends none. Each refusal goes into the server's log.
+inline constexpr Duration claims_denied = 1h;
 /// A waiter without a subscription polls soon at first, because the lock stands idle in its turn until then.
 inline constexpr Duration first_pause_of_poller = 2ms;
 /// It asks for a position again after these times. A listener may soon join the queue, but a failure tends to stay.

@@ -11,6 +11,7 @@
 #include <kunci/engine/protocol/acquire/queue/queue_news.hpp>
 #include <kunci/engine/protocol/acquire/queue/recent_queues.hpp>
 #include <kunci/engine/protocol/acquire/wait/caller.hpp>
+#include <kunci/engine/protocol/acquire/wait/claim_plan.hpp>
 #include <kunci/engine/protocol/acquire/wait/line.hpp>
 #include <kunci/engine/protocol/acquire/wait/line_member.hpp>
 #include <kunci/engine/protocol/lease.hpp>
@@ -157,8 +158,7 @@ class Lines {
                     name_.second == 1 ? lines_.gap_clocks_.take(name_.first) : protocol::OwnGaps{};
                 line_ = &table.of_name
                              .try_emplace({std::string{name_.first}, name_.second}, table.news(),
-                                          member_.caller.terms(), seed_, own_gaps,
-                                          lines_.hot_.find(name_.first, lines_.clock_.now()) != nullptr)
+                                          member_.caller.terms(), seed_, own_gaps, lines_.is_hot(name_.first))
                              .first->second;
                 table_ = &table;
                 lines_.size_ = table.of_name.size();
@@ -178,7 +178,7 @@ class Lines {
             if (line_->entry().ticket != 0) lines_.recent_.note(name_.first, line_->entry().ticket, now);
             const bool is_granted = member_.caller.state() == protocol::Caller::State::granted;
             if (is_granted) lines_.gap_clocks_.keep(name_.first, line_->own_gaps());
-            if (name_.second == 1) lines_.note_heat(name_.first, line_->is_hot() && is_granted, now);
+            if (name_.second == 1) lines_.note_heat(name_.first, line_->claims(), is_granted, now);
             table_->of_name.erase(table_->of_name.find(name_));
             lines_.size_ = table_->of_name.size();
         }
@@ -267,10 +267,17 @@ class Lines {
     }
 
   private:
-    void note_heat(std::string_view key, bool is_hot, TimePoint now) noexcept {
-        auto* note = hot_.find(key, now);
-        if (note != nullptr) hot_.drop(*note);
-        if (is_hot) hot_.keep(hot_.oldest_for(key), key, saturating_add(now, protocol::times::recent_queue));
+    /// Both need the table's mutex.
+    [[nodiscard]] bool is_hot(std::string_view key) noexcept {
+        const TimePoint now = clock_.now();
+        return now >= claims_denied_until_ && hot_.find(key, now) != nullptr;
+    }
+    void note_heat(std::string_view key, const protocol::ClaimPlan& claims, bool is_granted,
+                   TimePoint now) noexcept {
+        if (claims.is_denied()) claims_denied_until_ = saturating_add(now, protocol::times::claims_denied);
+        if (auto* note = hot_.find(key, now)) hot_.drop(*note);
+        if (claims.is_hot() && is_granted)
+            hot_.keep(hot_.oldest_for(key), key, saturating_add(now, protocol::times::recent_queue));
     }
 
     void tell_of_release(std::string_view key, const auto& tell) {
@@ -302,7 +309,8 @@ class Lines {
     std::atomic<std::uint64_t> releases_{0};  // counted only during a visit
     PerProcess<Table> table_;
     protocol::RecentQueues recent_;
-    protocol::LockNotes<std::monostate, 4> hot_;  // see `protocol::Line::is_hot`
+    protocol::LockNotes<std::monostate, 4> hot_;  // see `protocol::ClaimPlan`
+    TimePoint claims_denied_until_ = TimePoint::min();
     protocol::GapClocks gap_clocks_;
     protocol::RepeatedTries repeated_tries_;
 };

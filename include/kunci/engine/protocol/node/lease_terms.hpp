@@ -65,6 +65,8 @@ struct LeaseTerms {
     /// Whether the lease's token has had a position in that queue. In a Redlock, only if it had to wait there. Its release
     /// then expects a plan of gaps on the server, and takes a missing plan for an expired one.
     bool was_queued = false;
+    /// Whether only an answered `ClaimAhead` can still make the key. Follow-up releases end with that claim.
+    bool has_only_claimed_ahead = false;
     /// Whether the client would take part, but has no subscription. It does so once it has had a position as a `Poller`.
     bool lacks_messages = false;
     /// False for a refresh that must not shorten the key, because the tenure may have had another ttl.

@@ -140,7 +140,9 @@ class OwedRelease {
         was_ever_answered_ |= is_answer;
         if (is_answer != std::exchange(is_follow_up_, is_answer)) {
             pause_ = times::shortest_release_pause;
-            follows_up_until_ = is_answer ? saturating_add(now, times::latest_arrival) : TimePoint::max();
+            const Duration latest =
+                terms().has_only_claimed_ahead ? 2 * times::claim_ahead : times::latest_arrival;
+            follows_up_until_ = is_answer ? saturating_add(now, latest) : TimePoint::max();
         }
         const TimePoint end = std::min(ends_at_, follows_up_until_);
         const bool wants_another = !is_answer || node_.key.acquire_pending();

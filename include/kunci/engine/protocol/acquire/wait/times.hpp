@@ -85,6 +85,8 @@ class StepTime {
     }
     /// The least that is still possible. Slow steps may have met stalls, and only a further step can show that.
     [[nodiscard]] Duration fastest() const { return std::min(fastest_, typical()); }
+    /// That of the fastest step.
+    [[nodiscard]] Duration round_trip() const { return (fastest() - times::step_margin) / 2; }
 
   private:
     Duration fastest_ = Duration::max();  // since a step was cut off
