@@ -66,7 +66,7 @@ class BothVersions : public ::testing::TestWithParam<Pairing> {
             name =
                 server.cli({"ZRANGE", "waiters-order:" + suffix, std::to_string(rank), std::to_string(rank)});
             return matches(server.cli({"HGET", "waiters-alive:" + suffix, name}),
-                           R"(\d{16} \d+ (listens|tells))");
+                           R"(\d{16} \d+ (listens|tells|claims))");
         };
         EXPECT_TRUE(poll_until([&] { return std::ranges::any_of(servers_, has_it); }, longest_wait))
             << arguments;

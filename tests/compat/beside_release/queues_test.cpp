@@ -40,6 +40,50 @@ TEST_P(Formats, a_release_reserves_the_lock_for_a_waiter_and_tells_it) {
     }
 }
 
+TEST_P(Formats, a_claim_ahead_is_granted_by_the_tree_and_gets_a_reservation_from_the_release) {
+    Party hot{Version::tree, urls_, "web-3"};
+    std::string waiter;
+    const auto entry = [&] { return redis({"HGET", "waiters-alive:{lock:k}", waiter}); };
+    // It claims ahead once a turn has come quickly. The pause keeps its next poll from ending that claim.
+    const auto claims_ahead = [&] {
+        EXPECT_TRUE(one_.locks("k"));
+        waiter = queue_up(hot, "k");
+        hot.pause();
+        if (entry().ends_with(" claims")) return true;
+        hot.resume();
+        EXPECT_EQ(one_.ask("unlock k"), "true");
+        EXPECT_TRUE(hot.is_granted());
+        EXPECT_EQ(hot.ask("unlock k"), "true");
+        return false;
+    };
+    ASSERT_TRUE(poll_until(claims_ahead, longest_wait));
+    const std::string claim = redis({"GET", "lock:k{lock:k}@kunci-claim"});
+    ASSERT_TRUE(matches(claim, waiter + " 3600000 [0-9a-f]{32} [0-9a-f]{32}/web-3"));
+    EXPECT_EQ(ms_left("lock:k{lock:k}@kunci-claim"), 50);
+    const std::string receipt = claim.substr(claim.rfind(' ') - 32, 32);
+    const std::string token = claim.substr(claim.rfind(' ') + 1);
+    queue_up(other_, "k", 1);
+    EXPECT_TRUE(matches(entry(), R"(\d{16} \d+ claims)"));
+
+    RawClient listener = servers_.front().control();
+    listener.command({"SUBSCRIBE", "kunci:" + waiter.substr(0, 16)});
+    const auto message = [&] { return listener.read_reply().elements().at(2).text(); };
+    EXPECT_EQ(one_.ask("unlock k"), "true");
+    const bool grants = GetParam().one == Version::tree;
+    if (grants) {
+        EXPECT_EQ(message(), "");
+        EXPECT_EQ(ms_left("lock:k"), hour_ms) << "what a frozen waiter of a hot lock costs the others";
+    }
+    EXPECT_EQ(message(), (grants ? receipt : "turn") + ' ' + waiter + " lock:k");
+    EXPECT_EQ(redis({"GET", "lock:k"}), grants ? token : waiter);
+
+    hot.resume();
+    EXPECT_EQ(hot.answer(), token);
+    EXPECT_EQ(one_.ask("lock k"), "refused");
+    EXPECT_EQ(hot.ask("unlock k"), "true");
+    EXPECT_TRUE(other_.is_granted());
+}
+
 TEST_P(Sharing, waiters_stand_in_one_queue_and_are_served_in_order) {
     Party last{GetParam().one, urls_, "web-3"};
     ASSERT_TRUE(one_.locks("k"));
