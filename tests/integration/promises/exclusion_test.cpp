@@ -1,7 +1,11 @@
 // Promise 1: from the return of an acquire until valid_until(), nobody else holds the lock, or no more
 // than its limit.
 #include "fixture.hpp"
+#include "support/hot_lock.hpp"
+#include "support/lasting_keys.hpp"
 #include "support/rounds.hpp"
+
+#include <array>
 
 namespace kunci::test::promises::exclusion {
 
@@ -40,8 +44,8 @@ TEST_P(Exclusion, holds_among_many_threads_of_one_client) {
     Client locks = new_client();
     share_out(share_of_rounds<std::size_t>(200), 8, [&](std::size_t turn) { take_turn(locks, turn); });
     EXPECT_TRUE(is_given_back());
-    EXPECT_TRUE(
-        servers_.become_empty(is_async() || is_redlock() || is_shared() ? Patience{20s} : Patience{0s}));
+    EXPECT_TRUE(is_async() || is_redlock() || is_shared() || lasting_keys(servers_[0].server).empty());
+    EXPECT_TRUE(servers_.become_empty(20s));
 }
 
 TEST_P(Exclusion, begins_when_all_places_are_taken) {
@@ -121,6 +125,15 @@ TEST_P(Exclusion, outlasts_a_short_job_with_a_least_hold) {
     EXPECT_TRUE(first.try_lock("destroyed", {.ttl = 30s, .hold_at_least = 10min}));
     EXPECT_TRUE(poll_until([&] { return servers_.ttl_left("destroyed") > 9min; }, in_the_end));
     for (const char* key : {"released", "destroyed"}) EXPECT_FALSE(second.try_lock(key, {.limit = 1})) << key;
+}
+
+using OfHotLock = OnEachForm;
+INSTANTIATE_TEST_SUITE_P(Exclusion, OfHotLock, ::testing::ValuesIn(one_server_forms), name_of_form);
+
+TEST_P(OfHotLock, holds_when_receipts_grant_it_and_no_key_is_left) {
+    std::array clients{client(), client(), client(observed())};
+    EXPECT_GT(await_receipt(servers_[0].server, clients).by_receipt, 0U);
+    EXPECT_TRUE(servers_.become_empty(in_the_end));
 }
 
 }  // namespace kunci::test::promises::exclusion
