@@ -3,10 +3,12 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/token_kind.hpp>
+#include <kunci/engine/protocol/acquire/queue/claim_ahead.hpp>
 #include <kunci/engine/protocol/client/client_state.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/time.hpp>
 
+#include "support/background_script.hpp"
 #include "support/lease_script.hpp"
 #include "support/queue_replies.hpp"
 #include "support/scripted_waiter.hpp"
@@ -74,6 +76,12 @@ class ClaimAheadTest : public ::testing::Test {
         return waiter_.is_granted();
     }
 
+    /// The name must go first. Otherwise a grant could come between the two.
+    void expect_given_up(const SentClaim& claim) const {
+        const std::string name{process_.news.channel.name_of_waiter(claim.token).view()};
+        EXPECT_EQ(process_.left, (Words{name, claim.token}));
+    }
+
     Process process_{.is_hot = true};
     Waiter waiter_{process_, plain};
 };
@@ -92,8 +100,40 @@ TEST(HotLineTest, is_one_whose_turn_has_come_within_50_ms_of_being_first) {
             process.now += first_for;
             process.tell("turn");
             waiter.poll({LeaseScript::claimed()});
-            EXPECT_EQ(process.line.value().is_hot(), first_for == 50ms);
+            EXPECT_EQ(process.line.value().claims().is_hot(), first_for == 50ms);
         }
+    }
+}
+
+// Its claim would come too late, and its turn would have to await that poll.
+TEST(HotLineTest, is_none_whose_turn_has_come_within_half_a_round_trip_of_being_first) {
+    for (const Duration first_for : {9ms, 10ms}) {
+        Process process;
+        Waiter waiter{process, plain};
+        waiter.poll({LeaseScript::taken()}, 20ms);
+        waiter.poll({queued(1)}, 20ms);
+        process.tell("first");
+        process.now += first_for;
+        process.tell("turn");
+        process.now += 20ms;  // the time of the message counts
+        waiter.poll({LeaseScript::claimed()}, 20ms);
+        EXPECT_EQ(process.line.value().claims().is_hot(), first_for == 10ms);
+    }
+}
+
+TEST(HotLineTest, repeats_a_refused_poll_without_its_claim_and_sends_no_more_if_it_lacks_the_right) {
+    for (const bool is_denied : {false, true}) {
+        Process process{.is_hot = true};
+        Waiter waiter{process, plain};
+        waiter.poll({LeaseScript::taken()});
+        const Outcome refusal = LeaseScript::error(is_denied ? "NOPERM no" : "TRYAGAIN rehashing");
+        EXPECT_EQ(waiter.poll({refusal, queued(1)}), Words(2, "queue_up"));
+        EXPECT_TRUE(claim_of(waiter));
+        EXPECT_EQ(waiter.sent.at(1).command[12], "tells");
+        EXPECT_EQ(process.troubles.size(), 0U);
+        process.tell("first");
+        waiter.poll({queued(0)});
+        EXPECT_EQ(claim_of(waiter).has_value(), !is_denied);
     }
 }
 
@@ -147,14 +187,7 @@ TEST_F(ClaimAheadTest, is_not_repeated_by_later_polls) {
     waiter_.poll({queued(0)});
     EXPECT_FALSE(claim_of(waiter_));
     waiter_.leave();
-    EXPECT_EQ(process_.released_ahead, Words{});
-}
-
-TEST_F(ClaimAheadTest, is_left_out_of_a_second_poll_if_the_server_refuses_it) {
-    EXPECT_EQ(waiter_.poll({LeaseScript::error("NOPERM no"), queued(0)}), Words(2, "queue_up"));
-    EXPECT_TRUE(claim_of(waiter_));
-    EXPECT_EQ(waiter_.sent.at(1).command[12], "tells");
-    EXPECT_EQ(process_.troubles.size(), 0U);
+    EXPECT_EQ(process_.left.size(), 1U) << "only the name";
 }
 
 // ---- the receipt -----------------------------------------------------------------------------------------
@@ -168,7 +201,6 @@ TEST_F(ClaimAheadTest, receipt_grants_a_lease_that_counts_from_before_the_poll) 
     EXPECT_EQ(waiter_.lease.token(), claim.token);
     EXPECT_EQ(waiter_.lease.valid_until(), polled_at + plain.validity());
     waiter_.leave();
-    EXPECT_EQ(process_.released_ahead, Words{});
     EXPECT_EQ(process_.left, Words{});
 }
 
@@ -191,7 +223,7 @@ TEST_F(ClaimAheadTest, reservation_is_claimed_with_the_same_token) {
     EXPECT_EQ(waiter_.poll({LeaseScript::claimed()}), Words{"claim"});
     EXPECT_EQ(waiter_.lease.token(), claim.token);
     waiter_.leave();
-    EXPECT_EQ(process_.released_ahead, Words{}) << "that would end the tenure";
+    EXPECT_EQ(process_.left, Words{}) << "that would end the tenure";
 }
 
 // In these three, the lock may have been broken since the grant, and have gone to another.
@@ -239,42 +271,46 @@ TEST_F(ClaimAheadTest, is_released_with_the_entry) {
     const SentClaim claim = claim_ahead();
     waiter_.caller.cancel();
     waiter_.leave();
-    EXPECT_EQ(process_.released_ahead, Words{claim.token});
-    EXPECT_EQ(process_.left.size(), 1U);
+    expect_given_up(claim);
 }
 
 TEST_F(ClaimAheadTest, is_released_if_its_wait_is_cancelled_with_the_poll_in_flight) {
     static_cast<void>(begin_poll(waiter_));
     waiter_.caller.cancel();
     waiter_.leave();
-    EXPECT_EQ(process_.released_ahead, Words{claim_of(waiter_).value().token});
+    expect_given_up(claim_of(waiter_).value());
 }
 
 // That poll may still arrive, also after a tenure of its token.
 TEST_F(ClaimAheadTest, gives_up_its_token_if_its_poll_has_had_no_answer) {
     waiter_.poll({LeaseScript::maybe_executed(), LeaseScript::claimed()});
     const SentClaim claim = claim_of(waiter_).value();
-    EXPECT_EQ(process_.released_ahead, Words{claim.token});
+    expect_given_up(claim);
     EXPECT_TRUE(waiter_.is_granted());
     EXPECT_NE(waiter_.lease.token(), claim.token);
 }
 
 TEST_F(ClaimAheadTest, is_released_though_the_server_can_no_longer_run_the_queue) {
     const SentClaim claim = claim_ahead();
-    waiter_.poll({LeaseScript::error("CROSSSLOT keys"), LeaseScript::taken()});
+    waiter_.poll({LeaseScript::error("ERR kunci: no queue"), LeaseScript::taken()});
+    ASSERT_EQ(process_.line.value().entry().state(), QueueEntry::State::unsupported);
     waiter_.leave();
-    EXPECT_EQ(process_.released_ahead, Words{claim.token});
+    EXPECT_EQ(process_.left, Words{claim.token});
 }
 
 // While its slot moves, the entry outlasts the release of its name. So a grant may come later.
-TEST(ReleaseAheadTest, has_follow_ups_though_it_finds_no_key) {
-    const TimePoint now{1h};
-    Lease lease = ClientState{{}, {"a"}, 100h, true}.start_release_ahead("lock:k", "token", 30s, now);
-    const Request release = lease.next_request(now).value();
-    EXPECT_EQ(name_of(release.command), "hand_over");
-    lease.on_outcome(release.node, release.id, LeaseScript::integer(0), now);
-    EXPECT_TRUE(test::may_revive(lease));
-    EXPECT_TRUE(lease.owes_a_release(HolderIs::gone));
+TEST(ReleaseAheadTest, has_follow_ups_for_as_long_as_the_server_may_have_the_claim) {
+    for (const bool may_arrive_late : {false, true}) {
+        test::BackgroundScript background;
+        const TimePoint left_at = background.now;
+        const ClaimAhead ahead{TokenBytes{"token"}, 30s, "receipt", left_at, may_arrive_late};
+        background.add(ClientState{{}, {"a"}, 100h, true}.start_release_ahead("lock:k", ahead, left_at));
+        const auto finds_no_key = [](const Request& release) {
+            EXPECT_EQ(name_of(release.command), "hand_over");
+            return LeaseScript::integer(0);
+        };
+        EXPECT_EQ(background.run_to_the_end(finds_no_key).back() - left_at, may_arrive_late ? 30s : 100ms);
+    }
 }
 
 // ---- several callers in one line -------------------------------------------------------------------------
@@ -289,7 +325,7 @@ TEST_F(ClaimAheadTest, is_taken_over_by_the_next_caller_of_its_line) {
     EXPECT_EQ(next.poll({}), Words{});
     EXPECT_TRUE(next.is_granted());
     EXPECT_EQ(next.lease.token(), claim.token);
-    EXPECT_EQ(process_.released_ahead, Words{});
+    EXPECT_EQ(process_.left, Words{});
 }
 
 /// A second caller, whose label (true) or ttl (false) is not that of the first.
@@ -327,7 +363,7 @@ TEST_P(UnlikeCallerTest, releases_a_grant_that_has_come_nonetheless) {
     process_.tell(claim.receipt);
     EXPECT_EQ(unlike_.poll({LeaseScript::taken()}), Words{"SET"});
     EXPECT_FALSE(unlike_.is_granted());
-    EXPECT_EQ(process_.released_ahead, Words{claim.token});
+    expect_given_up(claim);
 }
 
 }  // namespace kunci::detail::protocol::claim_ahead_test
