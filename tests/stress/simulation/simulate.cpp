@@ -5,6 +5,7 @@
 #include "stress/simulation/batches.hpp"
 #include "stress/simulation/burst.hpp"
 #include "stress/simulation/guards.hpp"
+#include "stress/simulation/hot.hpp"
 #include "stress/simulation/ledger.hpp"
 #include "stress/simulation/lone_caller.hpp"
 #include "stress/simulation/scenarios/draw.hpp"
@@ -42,10 +43,10 @@ namespace {
 
 constexpr std::string_view usage =
     R"(usage: kunci_simulate [--servers N] [--clients N] [--threads N] [--seed N] [--schedules N | --seconds N]
-                      [--storm] [--plain] [--far] [--slewed-clocks] [--long-holds]
+                      [--storm] [--plain] [--far] [--slewed-clocks] [--long-holds | --short-holds]
                       [--moving-names | --failovers | --wipes | --restarts]
                       [--event-loop] [--own-refresher] [--kinds] [--lock-delay] [--default-ttl] [--no-heartbeat]
-                      [--backlog | --batches | --burst | --guards | --ledger | --lone-caller |
+                      [--backlog | --batches | --burst | --guards | --hot | --ledger | --lone-caller |
                        --scenarios [--simplest] | --sharers | --survival | --turns | --unequal | --upkeep]
                       [--trace | --digest | --brief]
 
@@ -62,6 +63,7 @@ test that shows the same; and exits with 1. If an assertion fails, prints that c
 --far        messages take from 10 to 100 ms
 --slewed-clocks  clocks run up to 5 % fast or slow, and the allowance for drift is the default
 --long-holds  a holder needs several refreshes, and cuts and crashes are more frequent
+--short-holds  holds and breaks are so short that waiters claim ahead, without fencing tokens
 --moving-names  now and then the name of one server leads to another
 --failovers  now and then a replica takes the place of a server, and may lack its latest writes
 --wipes      now and then a server loses all its keys, by FLUSHALL or a quick restart
@@ -81,6 +83,7 @@ Other workloads, with further rules:
 --batches    the threads of a client share a BatchMutex, beside one client that takes guards
 --burst      one client has thousands of locks on a server that takes its time, and nothing goes wrong
 --guards     each client has guards of many ages and ttls, and servers lose all their keys
+--hot        waiters claim ahead, and one gives up, is stuck, or gets a receipt for a key that is gone
 --ledger     holders add to a value in a fenced store, and some are paused between read and write
 --lone-caller  one client asks for a free lock while many commands go wrong
 --sharers    beside readers or a semaphore that never leave the lock free, a writer waits or polls
@@ -161,6 +164,17 @@ void hold_for_long(testing::World& world) {
     world.likelihoods.cut = world.likelihoods.crash = 2;
 }
 
+/// Such a world has many more commands and uses in a second, so it is short, and fewer uses meet a pause.
+void hold_briefly(testing::World& world) {
+    using namespace std::chrono_literals;
+    world.duration = std::min<Duration>(world.duration, 2s);
+    world.longest_hold = 20ms;
+    world.longest_break = 5ms;
+    world.lock.fencing = false;
+    world.likelihoods.pause_in_use /= 20;
+    world.likelihoods.pause /= 4;
+}
+
 /// The waits are long enough to outlast an outage. A Redlock whose nodes lose data promises no growing tokens.
 void prepare_for_failovers(testing::World& world) {
     world.lock.wait_timeout = std::chrono::seconds{3};
@@ -217,6 +231,7 @@ std::vector<Option> options_of_world(Settings& settings) {
             {"--far", [&](auto) { move_far_away(world); }},
             {"--slewed-clocks", [&](auto) { slew_clocks(world); }},
             {"--long-holds", [&](auto) { hold_for_long(world); }},
+            {"--short-holds", [&](auto) { hold_briefly(world); }},
             {"--moving-names", [&](auto) { world.likelihoods.moved_name = 1; }},
             {"--failovers", [&](auto) { world.likelihoods.failover = 4; }},
             {"--wipes", [&](auto) { world.likelihoods.flush = world.likelihoods.empty_restart = 2; }},
@@ -231,6 +246,7 @@ std::vector<Option> options_of_world(Settings& settings) {
             {"--batches", [&](auto) { settings.simulate = simulate_other<Batches>; }},
             {"--burst", [&](auto) { settings.simulate = simulate_other<Burst>; }},
             {"--guards", [&](auto) { settings.simulate = simulate_other<Guards>; }},
+            {"--hot", [&](auto) { settings.simulate = simulate_other<Hot>; }},
             {"--ledger", [&](auto) { settings.simulate = simulate_other<Ledger>; }},
             {"--lone-caller", [&](auto) { settings.simulate = simulate_other<LoneCaller>; }},
             {"--scenarios", [&](auto) { settings.simulate = simulate_scenario; }},

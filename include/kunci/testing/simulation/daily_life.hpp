@@ -145,6 +145,7 @@ class DailyLife {
         const LockOptions options = next_options();
         auto guard = watch_wait([&] { return client_.locks().lock(key, options, error); });
         if (!note(guard.has_value(), error)) return;
+        simulation_.grants().note(guard->token());
         Simulation::Watch watch = simulation_.watch(client_, *guard, options);
         work(
             [&](Duration pause) {
@@ -175,6 +176,7 @@ class DailyLife {
         const LockOptions options = next_options();
         auto token = watch_wait([&] { return client_.locks().acquire(key, options, error); });
         if (!note(token.has_value(), error)) return;
+        simulation_.grants().note(*token);
         Simulation::Watch watch = simulation_.watch(client_, *token, options);
         work([&](Duration pause) { return keep(*token, pause); }, watch.tenure(), token->fencing_token());
         watch.end();
@@ -246,6 +248,7 @@ class DailyLife {
         std::error_code error;
         {
             const auto guard = client_.locks().lock(key, patient, error);
+            if (guard) simulation_.grants().note(guard->token());
             if (!guard)
                 simulation_.rules().breaks(
                     "liveness",
@@ -289,6 +292,7 @@ struct Schedule {
         }
     }
     simulation.look_for_ghosts();
+    simulation.grants().begin();
     simulation.run(detail::DailyLife::longest_life(world));
     schedule.broken = simulation.broken();
     schedule.mishaps = simulation.mishaps();

@@ -22,6 +22,21 @@
 
 namespace kunci::testing::detail {
 
+/// Returns the first argument of a script behind its keys. Empty for another command.
+[[nodiscard]] inline std::string_view token_in(const Command& command) {
+    const auto arguments = command.arguments();
+    const auto keys = arguments[0].starts_with("EVAL") ? to_integer(arguments[2]) : std::nullopt;
+    return keys ? arguments.at(static_cast<std::size_t>(3 + *keys)) : std::string_view{};
+}
+
+/// Whether `command` releases a token, or takes a waiter out of the queue.
+[[nodiscard]] inline bool is_release(const Command& command) {
+    if (!command.is_urgent()) return false;
+    const std::string_view script = command.arguments()[1];
+    return scripts::release.is_named_by(script) || scripts::hand_over.is_named_by(script) ||
+           scripts::shared_release.is_named_by(script);
+}
+
 /// Detects ghosts. A ghost is a key or a member of a group that a late command created after its tenure
 /// ended, and that the client left to expire although it could have released it. The check runs only after the
 /// faults have stopped, because a fault could delay the release too.
@@ -49,19 +64,8 @@ class Ghosts final : public Network::Observer {
         const Threads::Machine* by;
     };
 
-    /// Returns the first argument of a script behind its keys. Empty for another command.
-    [[nodiscard]] static std::string_view token_in(const Command& command) {
-        const auto arguments = command.arguments();
-        const auto keys = arguments[0].starts_with("EVAL") ? to_integer(arguments[2]) : std::nullopt;
-        return keys ? arguments.at(static_cast<std::size_t>(3 + *keys)) : std::string_view{};
-    }
-
     void on_sent(const Network::Link& link, const Command& command) override {
-        if (!command.is_urgent()) return;
-        const std::string_view script = command.arguments()[1];
-        if (!scripts::release.is_named_by(script) && !scripts::hand_over.is_named_by(script) &&
-            !scripts::shared_release.is_named_by(script))
-            return;
+        if (!is_release(command)) return;
         const std::string_view token = token_in(command);
         if (scripts::is_name_of_waiter(token)) return;  // a reservation is short-lived anyway
         if (released_.find(token) != released_.end()) return;

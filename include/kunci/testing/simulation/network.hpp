@@ -118,16 +118,17 @@ class Network {
     Network(Timeline& timeline, Chance& chance, const World& world, Trace& trace)
         : timeline_{timeline}, chance_{chance}, world_{world}, trace_{trace} {}
 
-    /// Is notified when a command is sent, and when a server has executed it.
+    /// Is notified when a command is sent, when a server has executed it, and when its caller gets the reply.
     class Observer {
       public:
         virtual void on_sent(const Link& link, const Command& command) = 0;
         virtual void on_executed(const Message& message) = 0;
+        virtual void on_answered(const Message& /*message*/) {}
 
       protected:
         ~Observer() = default;
     };
-    void watch(Observer* observer) { observer_ = observer; }
+    void watch(Observer* observer) { observers_.push_back(observer); }
 
     /// Stops injecting faults. Faults that have already hit a command in flight still take effect.
     void calm_down() { is_calm_ = true; }
@@ -138,7 +139,7 @@ class Network {
             out << "client " << link.client << "  asks server " << link.server_number << ": "
                 << in_words(command);
         });
-        if (observer_ != nullptr) observer_->on_sent(link, command);
+        for (Observer* each : observers_) each->on_sent(link, command);
         remember(message);
         const bool is_refused = !message->master().is_up() && refuses_when_down(link, message->master());
         if (is_refused) link.found_down_at = timeline_.now();
@@ -342,7 +343,9 @@ class Network {
                 << "  has done for client " << link.client << ": " << in_words(message->command) << " -> "
                 << in_words(reply);
         });
-        if (!in_trouble && observer_ != nullptr) observer_->on_executed(*message);
+        if (!in_trouble) {
+            for (Observer* each : observers_) each->on_executed(*message);
+        }
         if ((message->inbox == nullptr && !annotations_of(message->command).late_reply) ||
             befalls(Mishap::Kind::lost_reply, *message, world_.likelihoods.lost_reply))
             return;
@@ -351,8 +354,11 @@ class Network {
         message->reply = std::move(reply);
         message->origin = Chance::join(message->session, server.runs());
         timeline_.plan(at, [this, message, grace = server.restart_grace()] {
-            if (timeline_.now() >= message->link->cut_until)
-                settle(*message, {std::move(*message->reply), message->origin, grace});
+            if (timeline_.now() < message->link->cut_until) return;
+            if (message->inbox != nullptr) {
+                for (Observer* each : observers_) each->on_answered(*message);
+            }
+            settle(*message, {std::move(*message->reply), message->origin, grace});
         });
         if (link.on_answer) std::exchange(link.on_answer, nullptr)();
     }
@@ -372,7 +378,7 @@ class Network {
     Chance& chance_;
     const World& world_;
     Trace& trace_;
-    Observer* observer_ = nullptr;
+    std::vector<Observer*> observers_;
     std::vector<std::shared_ptr<Subscriber>> subscribers_;
     bool is_calm_ = false;
 };

@@ -48,7 +48,7 @@ namespace detail {
 /// - "loss_in_time": a guard is told when its lease ends.
 /// - "fencing": fencing tokens rise, and a resource refuses only older ones.
 ///
-/// The workload adds "liveness": once the faults stop, everybody gets the lock. `Ghosts` adds "ghost".
+/// The workload adds "liveness": once the faults stop, everybody gets the lock. `Ghosts` and `Grants` add their rules.
 ///
 /// A failover excuses only what it has really lost, and adds three rules:
 /// - "failover_notice": a guard that refreshes is told in time that the new master lacks its lock.
