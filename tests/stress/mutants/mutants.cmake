@@ -58,7 +58,7 @@ set(caller engine/protocol/acquire/wait/caller.hpp)
 set(line engine/protocol/acquire/wait/line.hpp)
 set(twins testing/script_twins.hpp)
 set(queue_twins testing/queue_script_twins.hpp)
-foreach(subject lease refreshing redlock fencing waiting failover wipes sharing)
+foreach(subject lease refreshing redlock fencing waiting claim_ahead failover wipes sharing)
     include("${CMAKE_CURRENT_LIST_DIR}/${subject}.cmake")
 endforeach()
 

@@ -5,7 +5,7 @@ set(entry engine/protocol/acquire/queue/queue_entry.hpp)
 set(pace engine/protocol/acquire/queue/queue_pace.hpp)
 set(plan engine/protocol/acquire/wait/poll_plan.hpp)
 set(queue_twin testing/queue_twin.hpp)
-set(reservation "call(\"set\", {lua_.key(1), first.name, \"px\", lua_argument(first.ttl)});")
+set(reservation "call(\"set\", {lua_.key(1), first.name, \"nx\", \"px\", lua_argument(first.ttl)});")
 
 mutant(last_come_first_served "tickets rise" ${unfair_or_slow} WITHIN 10 WORLD --turns)
 change(${queue_twins} "queue.call(\"zadd\", {queue.order, lua_argument(ticket_), me_});"
@@ -44,7 +44,7 @@ change(engine/protocol/acquire/queue/channel.hpp "WaiterName name{id_.view()};" 
 change(testing/script_world.hpp "kunci::detail::without_label(*lua.argument(1))" "MUTANT ? \"\" : ORIGINAL")
 
 mutant(waiter_that_does_not_leave "a waiter that gives up leaves the queue" ${unfair_or_slow} WITHIN 100 WORLD --turns)
-change(${line} "member.caller.owner().leave_queue(" "if (!MUTANT) ORIGINAL")
+change(${line} "owner.leave_queue(" "if (!MUTANT) ORIGINAL")
 
 mutant(turn_that_is_not_passed_on "a waiter that gives up passes its turn on" ${unfair_or_slow} WITHIN 100
     WORLD --turns)
