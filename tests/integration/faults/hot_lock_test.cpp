@@ -1,6 +1,8 @@
 // The release of a hot lock grants it to the first waiter, as far as the rights and the server allow.
 #include "support/hot_lock.hpp"
 
+#include <kunci/connection/reply.hpp>
+
 #include "support/account.hpp"
 #include "support/cluster.hpp"
 #include "support/locks_on_redis.hpp"
@@ -12,6 +14,7 @@
 
 #include <array>
 #include <chrono>
+#include <cstdint>
 #include <string>
 
 namespace kunci::test::hot_lock {
@@ -50,11 +53,17 @@ TEST(HotLock, is_handed_over_without_trouble_if_its_user_may_touch_only_that_loc
     RecordingObserver observer;
     auto clients =
         clients_of(account_for(server, "lock:k"), {.operation_timeout = 10s, .observer = &observer});
-    const auto is_refused_a_claim = [&] {
+    const auto refusals_after_turns = [&] {
         EXPECT_EQ(take_hot_turns(server, clients).by_receipt, 0U);
-        return server.cli({"ACL", "LOG"}).contains("@kunci-claim");
+        const Reply log = server.command({"ACL", "LOG"});
+        std::int64_t count = 0;
+        for (const Reply& entry : log.elements()) {
+            if (to_text(entry).contains("@kunci-claim")) count += entry.elements().at(1).integer();
+        }
+        return count;
     };
-    EXPECT_TRUE(poll_until(is_refused_a_claim, 20s + slack));
+    EXPECT_TRUE(poll_until([&] { return refusals_after_turns() > 0; }, 20s + slack));
+    EXPECT_LE(refusals_after_turns(), 3) << "each client remembers its refusal";
     EXPECT_EQ(observer.count(Event::Kind::trouble), 0U);
 }
 
