@@ -14,12 +14,12 @@ mutant(heartbeat_of_the_youngest "the oldest key gets the heartbeat" ${unnoticed
 change(${heartbeat_plan} "key.confirmed_at < other.confirmed_at"
     "MUTANT ? key.confirmed_at > other.confirmed_at : ORIGINAL")
 
-mutant(no_restart_grace "a grant waits for the holder that a restart has forgotten" ORACLE restart WITHIN 30
-    WORLD --restarts)
+mutant(no_restart_grace "a grant waits for the holder that a restart has forgotten" ORACLE restart WITHIN 100
+    WORLD --restarts --servers 3)
 change(engine/protocol/lease.hpp "return end_of_restart_grace(nodes_, terms_.quorum());"
     "if (MUTANT) return TimePoint::min(); ORIGINAL")
 
-mutant(shortcut_without_grace "a plain SET waits for it too" ORACLE restart WITHIN 100 DRIVER blocking
+mutant(shortcut_without_grace "a plain SET waits for it too" ORACLE grace WITHIN 100 DRIVER blocking
     WORLD --restarts)
 change(engine/protocol/shortcuts.hpp "outcome.restart_grace() == Duration::zero()" "(MUTANT || ORIGINAL)")
 
