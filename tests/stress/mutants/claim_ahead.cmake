@@ -13,8 +13,7 @@ mutant(validity_from_the_receipt "validity counts from the poll" ORACLE containm
 change(${caller} "lease_.take_grant(loan.ahead->sent_at, now)" "MUTANT ? lease_.take_grant(now, now) : ORIGINAL")
 
 mutant(claim_ahead_that_lasts "a claim ahead soon expires" ORACLE hand_off WITHIN 100 WORLD --hot)
-change(${queue_twins} "scripts::constant(scripts::claim_ahead_constant, \"AHEAD_MS\")"
-    "ORIGINAL * (MUTANT ? 20 : 1)")
+change(${queue_twins} "lua_argument(QueueTwin::life_of_claim)" "(MUTANT ? lua_argument(1000.0) : ORIGINAL)")
 
 mutant(claim_ahead_before_the_event "a slow observer costs only a reservation" ORACLE hand_off WITHIN 300
     DRIVER blocking WORLD --hot)

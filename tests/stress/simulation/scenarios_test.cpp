@@ -57,6 +57,20 @@ TEST_CASE("one busy client leaves gaps though it stands in the queue for some tu
     }
 }
 
+// A tenure by a receipt can end before the other client is back in the queue.
+TEST_CASE("two hot clients leave gaps though the queue runs empty", "[scenarios]") {
+    Scenario scenario{.event_loop = GENERATE(false, true),
+                      .round_trip = GENERATE(3ms, 10ms),
+                      .variation = 100,
+                      .duration = 6s};
+    for (const Duration hold : {100us, 3000us}) {
+        scenario.callers = {{.hold = hold, .wait_timeout = 10s},
+                            {.client = 1, .hold = hold, .wait_timeout = 10s},
+                            try_loop(2)};
+        CHECK(grants_of(scenario, 2) >= 5);
+    }
+}
+
 // Their line ends with each grant, and the next one forms a moment later.
 TEST_CASE("two threads that take turns leave gaps though they work between their locks", "[scenarios]") {
     Scenario scenario{.event_loop = GENERATE(false, true),
