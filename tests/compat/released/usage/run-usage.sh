@@ -141,9 +141,16 @@ is_plan_of_gaps() { # KEY
     [[ $1 == waiters-alive:* && $life -ne -1 && $life -le 60000 && -z $fields ]]
 }
 
+# A hot lock leaves its last claim ahead and its plan of gaps for 50 ms.
+is_about_to_expire() { # KEY
+    local life
+    life=$(redis-cli -u "$url" pttl "$1")
+    [[ ($1 == waiters-alive:* || $1 == *@kunci-claim) && $life -ne -1 && $life -le 50 ]]
+}
+
 if [ -n "$url" ]; then # the counters of fencing tokens outlive their locks, too
     left=$(redis-cli -u "$url" keys '*' | sed '/^fence:/d' | while read -r key; do
-        [ -z "$key" ] || is_plan_of_gaps "$key" || echo "$key"
+        [ -z "$key" ] || is_about_to_expire "$key" || is_plan_of_gaps "$key" || echo "$key"
     done)
     expect 'the server afterwards' '' "$left"
 fi
