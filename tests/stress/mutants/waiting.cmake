@@ -110,7 +110,7 @@ change(${line} "limit_ == 1 && entry_.listens()" "(ORIGINAL && !MUTANT)")
 
 mutant(gap_clock_ends_with_line "a few threads that take turns leave gaps" ORACLE gap WITHIN 1
     WORLD --scenarios --seed 2550)
-change(engine/tasks/lines.hpp "lines_.gap_clocks_.keep(name_.first, line_->own_gaps());" "{ if (!MUTANT) ORIGINAL }")
+change(engine/tasks/lines.hpp "lines_.gap_clocks_.keep(name_.first, line_->own_gaps(), now);" "{ if (!MUTANT) ORIGINAL }")
 
 mutant(youngest_caller_first "threads are served in order" ORACLE order WITHIN 1
     WORLD --scenarios --seed 2)

@@ -177,7 +177,7 @@ class Lines {
             if (!line_->empty()) return;
             if (line_->entry().ticket != 0) lines_.recent_.note(name_.first, line_->entry().ticket, now);
             const bool is_granted = member_.caller.state() == protocol::Caller::State::granted;
-            if (is_granted) lines_.gap_clocks_.keep(name_.first, line_->own_gaps());
+            if (is_granted) lines_.gap_clocks_.keep(name_.first, line_->own_gaps(), now);
             if (name_.second == 1) lines_.note_heat(name_.first, line_->claims(), is_granted, now);
             table_->of_name.erase(table_->of_name.find(name_));
             lines_.size_ = table_->of_name.size();
@@ -222,9 +222,11 @@ class Lines {
     }
 
     /// See `protocol::Line::note_release`. Costs two atomic loads if no thread is acquiring any lock of this client.
-    void note_release(std::string_view key, bool handed_over = false) {
+    /// `handed_over_at`: when the release was sent, if it has gone to the queue.
+    void note_release(std::string_view key, std::optional<TimePoint> handed_over_at = std::nullopt) {
         // A clock that is still kept shows that nobody has waited behind this holder.
-        gap_clocks_.forget(key);
+        gap_clocks_.forget(key, handed_over_at.value_or(TimePoint::max()));
+        const bool handed_over = handed_over_at.has_value();
         tell_of_release(key, [&](protocol::Line& line) { line.note_release(handed_over, clock_.now()); });
     }
 
@@ -233,8 +235,9 @@ class Lines {
         const protocol::HandOver hand_over = protocol::hand_over_of(lease);
         if (hand_over.is_likely) recent_.note(lease.key().view(), 0, clock_.now());
         if (lease.terms().nodes > 1) recent_.note_release(lease.key().view(), hand_over.node, clock_.now());
-        if (lease.release_state() != protocol::LeaseRelease::not_ours)
-            note_release(lease.key().view(), hand_over.is_certain);
+        if (lease.release_state() == protocol::LeaseRelease::not_ours) return;
+        const TimePoint sent_at = lease.nodes()[hand_over.node.value_or(0)].exchange.sent_at();
+        note_release(lease.key().view(), hand_over.is_certain ? std::optional{sent_at} : std::nullopt);
     }
 
     /// See `protocol::Line::note_background_release`.

@@ -65,10 +65,11 @@ class OwnGaps {
 /// needless gap.
 class GapClocks {
   public:
-    void keep(std::string_view key, const OwnGaps& gaps) noexcept {
+    void keep(std::string_view key, const OwnGaps& gaps, TimePoint now) noexcept {
         if (!gaps.due_at()) return;
         auto& note = notes_.oldest_for(key);
         note.due_at = *gaps.due_at();
+        note.kept_at = now;
         notes_.keep(note, key, TimePoint::max());
     }
 
@@ -79,11 +80,17 @@ class GapClocks {
         return OwnGaps{note->due_at.load()};
     }
 
-    void forget(std::string_view key) noexcept { static_cast<void>(take(key)); }
+    /// Call after a release that was sent at `sent_at`. A newer clock is that of the next holder, whose receipt has come
+    /// before the release's reply.
+    void forget(std::string_view key, TimePoint sent_at = TimePoint::max()) noexcept {
+        auto* note = notes_.find(key, TimePoint::min());
+        if (note != nullptr && note->kept_at.load() <= sent_at) notes_.drop(*note);
+    }
 
   private:
     struct Fields {
         std::atomic<TimePoint> due_at{TimePoint{}};
+        std::atomic<TimePoint> kept_at{TimePoint{}};
     };
 
     LockNotes<Fields, 1> notes_;  // each release searches them
