@@ -1,6 +1,5 @@
 // The least that a hand-off can cost, as a contender of kunci_benchmark_handoff: see take_turns.hpp. It runs
-// kunci's scripts with hiredis on one thread. It has no timer and no guard, and survives no fault.
-// Without a timer it would not wake at the end of a gap. So it names no kind of waiter, and gets no gaps.
+// kunci's scripts with hiredis on one thread. It has no guard, sends no claim ahead, and survives no fault.
 //
 // usage: kunci_contender_by_hand claim|message KEY URL
 //
@@ -9,6 +8,7 @@
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/engine/protocol/acquire/queue/channel.hpp>
+#include <kunci/engine/protocol/times.hpp>
 #include <kunci/engine/scripts/lock_scripts.hpp>
 #include <kunci/engine/scripts/queue_scripts.hpp>
 
@@ -21,6 +21,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <thread>
 
 namespace kunci::benchmark {
 namespace {
@@ -49,16 +50,27 @@ class QueueByHand {
     [[nodiscard]] Turn take_turn() {
         const detail::RandomToken token;
         const kunci::detail::protocol::WaiterName name = channel_.name_of_waiter(token.view());
-        const auto queued =
-            commands_.ask("EVALSHA", scripts::queue_up.sha1, "4", key_, mark_, order_, entries_, name.view(),
-                          "0", "60000", "1000", "60000", "listens", "0");
-        for (bool is_turn = queued->element[0]->integer == 1; !is_turn;)
-            is_turn = std::string_view{messages_.receive()->element[2]->str}.starts_with("turn");
+        for (bool is_turn = poll(name.view()); !is_turn;) {
+            const auto message = messages_.receive();
+            const std::string_view text{message->element[2]->str};
+            is_turn = text.starts_with("turn");
+            if (!text.starts_with("gap")) continue;
+            // No message tells of the end of a gap.
+            std::this_thread::sleep_for(detail::protocol::times::gap);
+            while (!is_turn) is_turn = poll(name.view());
+        }
         if (claims_) commands_.ask("EVALSHA", scripts::claim.sha1, "1", key_, token.view(), "30000");
         return {*this, std::string{claims_ ? token.view() : name.view()}};
     }
 
   private:
+    /// Returns whether it is the waiter's turn.
+    [[nodiscard]] bool poll(std::string_view name) {
+        const auto reply = commands_.ask("EVALSHA", scripts::queue_up.sha1, "4", key_, mark_, order_,
+                                         entries_, name, "0", "60000", "1000", "60000", "listens", "0");
+        return reply->element[0]->integer == 1;
+    }
+
     ByHand commands_;
     ByHand messages_;
     const std::string key_;
