@@ -133,8 +133,9 @@ inline void stand_in_for_script(const Servers& servers, std::span<const Replacem
             if (!is_due(server, i) || !outcome.has_reply() || outcome.reply().is(Reply::Kind::error))
                 continue;
             const bool matches = outcome.reply().text() == "OK" || outcome.reply().integer() > 0;
-            outcomes[server].of_commands[i] =
-                Reply::integer(matches ? std::invoke(kept_for, all[i]).count() : -1);
+            // A copy, because g++ -O2 takes the unused parts of a moved reply for uninitialised.
+            const Outcome of_script = Reply::integer(matches ? std::invoke(kept_for, all[i]).count() : -1);
+            outcomes[server].of_commands[i] = of_script;
         }
     }
 }

@@ -64,7 +64,8 @@ class Call final : public PendingCall {
     /// A release happens even if its call has not begun.
     static Start start(const std::shared_ptr<Call>& call, const std::stop_token& cancel) {
         // Before the start, because the callback may run at any moment after that.
-        if (cancel.stop_possible()) call->on_stop_.emplace(cancel, Cancel{call.get()});
+        if (cancel.stop_possible())
+            call->on_stop_ = std::make_unique<std::stop_callback<Cancel>>(cancel, Cancel{call.get()});
         const Start outcome = call->dispatcher_->start(call);
         if (outcome != Start::begun && call->operation_)
             call->dispatcher_->release_without_callback(*call->operation_);
@@ -119,7 +120,8 @@ class Call final : public PendingCall {
     const std::shared_ptr<Dispatcher> dispatcher_;  // no `Handle`
     std::optional<Operation> operation_;            // empty after an invalid argument
     std::optional<Callback> callback_;
-    std::optional<std::stop_callback<Cancel>> on_stop_;
+    // No std::optional, which g++ -O2 takes for uninitialised in the code of users.
+    std::unique_ptr<std::stop_callback<Cancel>> on_stop_;
 };
 
 /// Whether no thread of kunci could run the callback: for an empty guard, and in a forked child.
