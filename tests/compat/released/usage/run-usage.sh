@@ -40,6 +40,7 @@ cron() {
 # A busy machine makes only some runs late, so a late run asks repeat-after-stall.sh for another.
 redlock() {
     local output status=0 failed_after_stall=75
+    local -x KUNCI_RESTART_GRACE=off # its servers are new, and only the two that are down may cost time here
     output=$("$(dirname "$0")/../../../support/launchers/with_five_servers" --two-down timeout 1.5 "$program") || status=$?
     if [[ $status -eq 124 || ($status -eq 0 && $output == *'valid for 7'???' ms'*) ]]; then
         echo 'usage.redlock: it was late' | tee -a "${KUNCI_TEST_REPEAT_LOG:-/dev/null}"
