@@ -124,6 +124,23 @@ TEST(AdminList, is_complete_behind_sentinels_that_fail_over) {
     EXPECT_TRUE(has_failed_over);
 }
 
+TEST(AdminList, is_complete_if_one_page_comes_from_a_former_master) {
+    const std::array<RedisServer, 2> servers;
+    Names held;
+    for (const RedisServer& each : servers) held = fill(each, "lock:", 150);
+    const LockAdmin current{servers[0].url(), unhurried};
+    const LockAdmin lagging{servers[1].url(), unhurried};
+    ListOptions options{.page_size = 30};
+    std::set<std::string> listed;
+    int pages = 0;
+    do {
+        const LockPage page = (++pages == 2 ? lagging : current).list(options);
+        for (const LockStatus& each : page.locks) listed.insert(each.key);
+        options.cursor = page.next;
+    } while (!options.cursor.empty());
+    EXPECT_EQ(listed, std::set(held.begin(), held.end()));
+}
+
 TEST(AdminList, is_complete_in_a_cluster_whose_slots_move) {
     Cluster cluster{{.masters = 3}};
     Locks locks = client(cluster.url());

@@ -109,8 +109,7 @@ class Listing {
                                     found != owners_->end() ? *found : owners_->back()};
         const bool is_last = master.owner().first_slot == owners_->back().first_slot;
         try {
-            // Between two pages, a slot may move away, and later come back.
-            if (std::exchange(is_first_step_, false) && !confirm_layout(master)) return;
+            if (std::exchange(is_first_step_, false) && !confirm_cursor(master)) return;
             const bool is_searched = found == owners_->end() || search(master);
             if (!confirm_order() || !is_searched || !confirm_layout(master)) return;
         } catch (const MasterFailed& failure) {
@@ -127,10 +126,7 @@ class Listing {
     [[nodiscard]] bool search(const SearchedMaster& master) {
         cursor_.slot = master.owner().first_slot;
         if (cursor_.of_scan == "0") begin_search(master);
-        if (!scan(master)) return false;
-        if (cursor_.run == 0 || cursor_.run == master.run()) return true;
-        repeat("redis at " + master.address() + " keeps restarting", master.owner().first_slot);
-        return false;
+        return scan(master) && confirm_run(master);
     }
 
     void begin_search(const SearchedMaster& master) {
@@ -140,6 +136,29 @@ class Listing {
             cursor_.order = order_of(*owners_);
         }
         if (!master.owner().is_in_cluster && !is_redlock()) require_all_slots();
+    }
+
+    /// Returns whether the cursor of the last page holds for `master`. A check at the end of the search is not enough: a
+    /// slot may move away and come back, and the reader of one page may lag behind a failover.
+    [[nodiscard]] bool confirm_cursor(const SearchedMaster& master) {
+        if (master.owner().is_in_cluster) return confirm_layout(master);
+        return cursor_.of_scan == "0" || confirm_run(master);
+    }
+
+    /// Returns whether `master` is the process whose search has begun. Otherwise, that search begins anew.
+    [[nodiscard]] bool confirm_run(const SearchedMaster& master) {
+        if (cursor_.run == 0 || cursor_.run == master.run()) return true;
+        if (has_failed_over(master, crc16(master.address()))) {
+            cursor_.of_scan = "0";
+        } else {
+            repeat("redis at " + master.address() + " keeps restarting", master.owner().first_slot);
+        }
+        return false;
+    }
+
+    /// The address needs no INFO. But it is that of the newest master, and the last reply may be from the one before.
+    [[nodiscard]] bool has_failed_over(const SearchedMaster& master, std::uint16_t address) const {
+        return master.owner().can_fail_over && cursor_.master != address;
     }
 
     /// Returns whether no slot has moved. Otherwise, the search of the cluster begins anew.
@@ -248,7 +267,7 @@ class Listing {
         const std::size_t count = count_for_step();
         const Outcome outcome = master.scan(cursor_.of_scan, pattern_, count);
         const std::uint16_t address = crc16(master.address());
-        if (cursor_.of_scan != "0" && master.owner().can_fail_over && cursor_.master != address) {
+        if (cursor_.of_scan != "0" && has_failed_over(master, address)) {
             cursor_.of_scan = "0";
             return false;
         }
