@@ -75,8 +75,8 @@ Cost short_lock(const LockOptions& options) {
     });
 }
 
-/// For each turn of four clients that hold the lock for 2 ms, and ask again at once.
-Cost busy_lock(bool quick) {
+/// For each turn of four clients that hold the lock for `hold`, and ask again at once.
+Cost busy_lock(std::chrono::milliseconds hold, int counted_turns) {
     const test::RedisServer server;
     std::atomic<int> turns = 0;
     std::vector<std::jthread> clients(4);
@@ -84,7 +84,7 @@ Cost busy_lock(bool quick) {
         each = std::jthread{[&](const std::stop_token& stop) {
             RedisLock locks{server.url()};
             while (!stop.stop_requested()) {
-                locks.with_lock("k", {.wait_timeout = 1min}, [] { std::this_thread::sleep_for(2ms); });
+                locks.with_lock("k", {.wait_timeout = 1min}, [hold] { std::this_thread::sleep_for(hold); });
                 ++turns;
                 turns.notify_one();
             }
@@ -95,8 +95,8 @@ Cost busy_lock(bool quick) {
         for (int seen = first; seen < first + count; seen = turns) turns.wait(seen);
         return turns - first;
     };
-    await_turns(50);
-    return cost_of(server, [&] { return await_turns(quick ? 50 : 2000); });
+    await_turns(std::min(counted_turns, 50));
+    return cost_of(server, [&] { return await_turns(counted_turns); });
 }
 
 /// Prints how long eight threads wait, which hold one lock for 1 ms and ask again at once.
@@ -168,7 +168,8 @@ bool measure(bool quick) {
     print("a short lock", short_lock({}), 4.4);
     print("with a fencing token", short_lock({.fencing = true}), 9.9);
     print("a reader", short_lock({.shared = true}), 15.4);
-    print("a turn of a busy lock", busy_lock(quick), 50.6);
+    print("a turn of a busy lock", busy_lock(60ms, quick ? 2 : 300), 36);
+    print("a turn of a hot lock", busy_lock(2ms, quick ? 50 : 2000), 50.6);
 
     std::cout
         << "\n| clients | hand_off | median wait, ms | 99th percentile | longest |\n|---|---|---|---|---|\n";
