@@ -124,7 +124,8 @@ class Clock {
     }
 
     /// Returns true for a clock of tests. Their results must not depend on the host and the process, so a client with
-    /// such a clock gives its guards no default label.
+    /// such a clock gives its guards no default label. Nor does it wait out the restart grace of a server, since nothing
+    /// may move the clock meanwhile.
     [[nodiscard]] virtual bool is_for_tests() const noexcept { return false; }
 
     /// Sleeps until `wakeup` is signalled or the time is `until`. It may return early. If the machine is

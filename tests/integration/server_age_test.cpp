@@ -2,6 +2,7 @@
 
 #include <kunci/batch_mutex.hpp>
 #include <kunci/hiredis.hpp>
+#include <kunci/testing/manual_clock.hpp>
 
 #include "support/cluster.hpp"
 #include "support/locks_on_redis.hpp"
@@ -107,6 +108,18 @@ TEST(ServerAge, makes_no_thread_of_a_batch_mutex_fail) {
         }));
     }
     for (auto& each : threads) EXPECT_TRUE(each.get()) << repeat_if_stalled(200ms);
+}
+
+TEST(ServerAge, delays_no_client_whose_clock_only_a_test_moves) {
+    const RestartGrace on;
+    const RedisServer server;
+    testing::ManualClock clock;
+    DistributedLock locks{HiredisConnection{server.url()}, clock};
+    auto was_free = std::async(std::launch::async, [&] { return locks.try_lock("k").was_free(); });
+    EXPECT_EQ(was_free.wait_for(patience), std::future_status::ready);
+    // Ends the call if it does wait.
+    while (was_free.wait_for(1ms) != std::future_status::ready) clock.advance(1s);
+    EXPECT_TRUE(was_free.get());
 }
 
 TEST(ServerAge, has_a_switch_that_takes_only_on_and_off) {

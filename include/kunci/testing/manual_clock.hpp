@@ -33,7 +33,7 @@ class ManualClock final : public Clock {
     /// Returns the time that the clock has been advanced to.
     [[nodiscard]] TimePoint now() const noexcept override { return TimePoint{Duration{now_.load()}}; }
 
-    /// Returns true, so the guards of a client with this clock have no default label.
+    /// Returns true, so a client with this clock has no default label, and waits for no restart grace.
     [[nodiscard]] bool is_for_tests() const noexcept override { return true; }
 
     /// Advances the clock by `span`. Throws `std::invalid_argument` if `span` is negative: a lock's clock

@@ -66,7 +66,9 @@ class SimulatedClient {
     friend class Simulation;
 
     void connect(detail::Network& network, const std::vector<detail::Network::Link*>& links,
-                 const ClientOptions& options, bool event_loop) {
+                 ClientOptions options, bool event_loop) {
+        // A seed means the same world on every host.
+        if (options.label == kunci::detail::host_and_process) options.label.clear();
         std::vector<SimulatedConnection> connections;
         for (detail::Network::Link* link : links) connections.emplace_back(network, *link, threads_, clock_);
         if (event_loop) {

@@ -59,7 +59,6 @@ class SimulatedClock final : public Clock {
     [[nodiscard]] Duration time_of_day() const noexcept override {
         return beginning_of_time + timeline_.now() + ahead_;
     }
-    [[nodiscard]] bool is_for_tests() const noexcept override { return true; }
 
     /// Returns the first true time at which this clock shows `instant`. Returns `Duration::max()` if that is
     /// later than any simulation lasts.
