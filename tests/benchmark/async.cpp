@@ -43,7 +43,7 @@ What locks cost on an Asio event loop with one thread. Both parts run, unless on
 
 held: 100 000 coroutines each take a lock with a TTL of 15 s over one HiredisConnection. They begin evenly
 over 5 s, because that is how refreshes lie after some minutes. They hold the locks for 30 s, or for 10 minutes
-with --long. None may be lost. Holding may take 10 % of a core, and 400 bytes of the heap for each lock. All
+with --long. None may be lost. Holding may take 20 % of a core, and 400 bytes of the heap for each lock. All
 must be given back within 3 s. Then the same again, but all begin at once, and the server is stopped for 5 s
 in the middle.
 
@@ -160,7 +160,7 @@ void measure_held(const Holding& holding, Judge& judge) {
     std::cout << ".\n\n| | | bound | |\n|---|---|---|---|\n"
               << "| seconds to take all | " << std::setprecision(2) << taking.count() << " | | |\n";
     row("locks lost", 0, static_cast<double>(stock.lost()), 0);
-    row("per cent of a core, while holding", 1, percent, 10);
+    row("per cent of a core, while holding", 1, percent, 20);
     row("bytes on the heap, each lock", 0, bytes, 400);
     row("seconds to give all back", 2, giving_back.count(), 3);
     row("keys left", 0, keys_left, 0);

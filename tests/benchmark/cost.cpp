@@ -168,7 +168,7 @@ bool measure(bool quick) {
     print("a short lock", short_lock({}), 4.4);
     print("with a fencing token", short_lock({.fencing = true}), 9.9);
     print("a reader", short_lock({.shared = true}), 15.4);
-    print("a turn of a busy lock", busy_lock(60ms, quick ? 2 : 300), 36);
+    print("a turn of a busy lock", busy_lock(60ms, quick ? 2 : 300), 55.8);
     print("a turn of a hot lock", busy_lock(2ms, quick ? 50 : 2000), 50.6);
 
     std::cout

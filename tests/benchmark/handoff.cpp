@@ -54,6 +54,7 @@ It starts redis-servers of its own.
 
 namespace bound {
 // A hand-over is a release, a message and a claim. On one core, the first two alone take seven pings or more.
+// A ping varies by half from one row to the next, so the same hand-over takes 18 pings or 30.
 constexpr double p50_in_pings = 40;
 constexpr double p99_in_pings = 150;
 constexpr double p50_in_round_trips = 2.2;  // through the relay
