@@ -145,9 +145,11 @@ class Listing {
         return cursor_.of_scan == "0" || confirm_run(master);
     }
 
-    /// Returns whether `master` is the process whose search has begun. Otherwise, that search begins anew.
+    /// Returns whether `master` may be the process whose search has begun. Otherwise, that search begins anew.
     [[nodiscard]] bool confirm_run(const SearchedMaster& master) {
-        if (cursor_.run == 0 || cursor_.run == master.run()) return true;
+        if (cursor_.run == 0) return true;
+        const std::uint32_t run = master.run();
+        if (run == cursor_.run || run == 0) return true;  // the reader of this page may lack INFO
         if (has_failed_over(master, crc16(master.address()))) {
             cursor_.of_scan = "0";
         } else {
