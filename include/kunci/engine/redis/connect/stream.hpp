@@ -26,7 +26,7 @@ class StreamFactory {
         if (target.url.tls) {
             throw std::invalid_argument(
                 "kunci: rediss:// needs TLS, and this program was built without OpenSSL (Debian and Ubuntu: "
-                "libssl-dev)");
+                "libssl-dev); without CMake, add -DKUNCI_TLS=1 -lssl -lcrypto");
         }
     }
 
