@@ -15,6 +15,7 @@
 #include <future>
 #include <memory>
 #include <string>
+#include <thread>
 
 namespace {
 
@@ -45,6 +46,19 @@ bool look_up_in_dlopen() {
 }
 
 const bool has_looked_up_in_dlopen = look_up_in_dlopen();
+
+/// As a static guard does whose release must connect anew. The name server is slow, but answers in time.
+struct LookUpInDlclose {
+    LookUpInDlclose() = default;
+    LookUpInDlclose(const LookUpInDlclose&) = delete;
+    LookUpInDlclose& operator=(const LookUpInDlclose&) = delete;
+    ~LookUpInDlclose() {  // NOLINT(bugprone-exception-escape): that fails the test
+        const bool is_found = look_up(30s, [] { std::this_thread::sleep_for(100ms); });
+        if (!is_found || kunci::detail::threads_behind_loader != 0) std::abort();
+    }
+};
+
+const LookUpInDlclose look_up_in_dlclose;
 
 }  // namespace
 

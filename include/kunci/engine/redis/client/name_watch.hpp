@@ -102,9 +102,9 @@ class NameWatch {
 
     [[nodiscard]] NamePlan::Step look_up(const Endpoint& used, const std::stop_token& stop) {
         if (stop.stop_requested()) return NamePlan::Step::stay;
-        LookUp pending{[find = look_ups_, host = host_, port = port_] { return find(host, port); },
-                       Deadline::max()};
-        found_ = pending.wait({Deadline::max(), &stop}).value_or(Addresses{});
+        const Limit limit{Deadline::max(), &stop};
+        LookUp pending{[find = look_ups_, host = host_, port = port_] { return find(host, port); }, limit};
+        found_ = pending.wait(limit).value_or(Addresses{});
         return plan_.note_answer(used, found_.endpoints, SteadyClock::now());
     }
 

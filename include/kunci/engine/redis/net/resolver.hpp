@@ -87,8 +87,9 @@ class LookUp {
   public:
     using Function = std::function<Addresses()>;
 
-    /// Waits for a prompt answer, but not beyond `deadline`. Throws `std::system_error` if no thread can be started.
-    LookUp(Function function, Deadline deadline) : state_{std::make_shared<State>()} {
+    /// Waits for a prompt answer, or for any if `limit` has no stop token, but not beyond `limit`. Throws
+    /// `std::system_error` if no thread can be started.
+    LookUp(Function function, const Limit& limit) : state_{std::make_shared<State>()} {
         const os::CancellationDeferred deferred;
         std::thread thread;
         bool is_done = false;
@@ -98,21 +99,21 @@ class LookUp {
             const ForkDeferred no_fork;
             thread =
                 start_thread([state = state_, function = std::move(function)] { run(*state, function); });
-            const Duration time = std::min(prompt, saturating_until(SteadyClock::now(), deadline));
+            const Duration time = std::min(prompt, saturating_until(SteadyClock::now(), limit.deadline()));
             std::unique_lock lock{state_->mutex};
             is_done = state_->done.wait_for(lock, time, [this] { return state_->result.has_value(); });
         }
+        // The caller may be a destructor in `dlclose`, where it is too late to keep a detached thread's code loaded. A
+        // wait with a stop token must not put that off, because such a destructor may stop it.
+        if (!is_done && limit.stop() == nullptr) is_done = await_result(limit);
         is_done ? thread.join() : detach_blocked(thread);
     }
 
     /// Waits for the addresses. Returns nothing if the limit passes first. The addresses can be taken only
     /// once.
     [[nodiscard]] std::optional<Addresses> wait(const Limit& limit) {
-        std::unique_lock lock{state_->mutex};
-        while (!state_->result) {
-            if (limit.has_passed(SteadyClock::now())) return std::nullopt;
-            sleep_on(state_->done, lock, limit);
-        }
+        if (!await_result(limit)) return std::nullopt;
+        const std::lock_guard lock{state_->mutex};
         return std::move(state_->result);
     }
 
@@ -131,6 +132,15 @@ class LookUp {
         std::optional<Addresses> result;  // guarded by mutex, as is the time
         TimePoint ended_at = TimePoint::max();
     };
+
+    [[nodiscard]] bool await_result(const Limit& limit) {
+        std::unique_lock lock{state_->mutex};
+        while (!state_->result) {
+            if (limit.has_passed(SteadyClock::now())) return false;
+            sleep_on(state_->done, lock, limit);
+        }
+        return true;
+    }
 
     static void run(State& state, const Function& function) {
         Addresses result;
@@ -175,8 +185,7 @@ class Resolver {
         try {
             if (!pending_)
                 pending_.emplace(
-                    [look_up = look_up_, host = host_, port = port_] { return look_up(host, port); },
-                    own.deadline());
+                    [look_up = look_up_, host = host_, port = port_] { return look_up(host, port); }, own);
         } catch (const std::system_error& error) {
             return or_last_good({{}, std::string{"name look-up: no thread: "} + error.what(), true});
         }
