@@ -8,6 +8,7 @@
 
 #include <gtest/gtest.h>
 
+#include <functional>
 #include <set>
 #include <string>
 
@@ -22,16 +23,21 @@ inline bool is_broken_at_once(const BreakResult& result) {
     return result && !result.has_given_notice;
 }
 
-/// Reads all pages from `options.cursor` on.
-inline Names names_in(const LockAdmin& admin, ListOptions options = {}) {
+/// Reads all pages from `options.cursor` on. `reader_of` gets the number of a page, from 1 on.
+inline Names names_read_by(const std::function<const LockAdmin&(int)>& reader_of, ListOptions options) {
     Names names;
+    int pages = 0;
     do {
-        const LockPage page = admin.list(options);
+        const LockPage page = reader_of(++pages).list(options);
         EXPECT_LE(page.locks.size(), 2 * options.page_size + 30);
         for (const LockStatus& each : page.locks) names.insert(each.key);
         options.cursor = page.next;
     } while (!options.cursor.empty());
     return names;
+}
+
+inline Names names_in(const LockAdmin& admin, const ListOptions& options = {}) {
+    return names_read_by([&admin](int /*page*/) -> const LockAdmin& { return admin; }, options);
 }
 
 /// After many keys were deleted, the server shrinks its table at some moment. A SCAN that is under way then repeats keys.

@@ -124,19 +124,6 @@ TEST(AdminList, is_complete_behind_sentinels_that_fail_over) {
     EXPECT_TRUE(has_failed_over);
 }
 
-/// Returns the names on all pages. `reader_of` gets the number of a page, from 1 on.
-std::set<std::string> names_read_by(ListOptions options,
-                                    const std::function<const LockAdmin&(int)>& reader_of) {
-    std::set<std::string> listed;
-    int pages = 0;
-    do {
-        const LockPage page = reader_of(++pages).list(options);
-        for (const LockStatus& each : page.locks) listed.insert(each.key);
-        options.cursor = page.next;
-    } while (!options.cursor.empty());
-    return listed;
-}
-
 TEST(AdminList, is_complete_if_one_page_comes_from_a_former_master) {
     const std::array<RedisServer, 2> servers;
     Names held;
@@ -144,7 +131,7 @@ TEST(AdminList, is_complete_if_one_page_comes_from_a_former_master) {
     const LockAdmin current{servers[0].url(), unhurried};
     const LockAdmin lagging{servers[1].url(), unhurried};
     const auto reader_of = [&](int page) -> const LockAdmin& { return page == 2 ? lagging : current; };
-    EXPECT_EQ(names_read_by({.page_size = 30}, reader_of), std::set(held.begin(), held.end()));
+    EXPECT_EQ(without_repeats(names_read_by(reader_of, {.page_size = 30})), held);
 }
 
 TEST(AdminList, is_complete_if_only_some_of_its_readers_may_send_info) {
@@ -154,8 +141,7 @@ TEST(AdminList, is_complete_if_only_some_of_its_readers_may_send_info) {
     const LockAdmin usual{server.url(), unhurried};
     const LockAdmin viewer{"redis://viewer:sesame@127.0.0.1:" + std::to_string(server.port()), unhurried};
     const auto reader_of = [&](int page) -> const LockAdmin& { return page % 2 == 0 ? viewer : usual; };
-    EXPECT_EQ(names_read_by({.page_size = 10, .time_limit = 0s}, reader_of),
-              std::set(held.begin(), held.end()));
+    EXPECT_EQ(without_repeats(names_read_by(reader_of, {.page_size = 10, .time_limit = 0s})), held);
 }
 
 TEST(AdminList, is_complete_in_a_cluster_whose_slots_move) {
