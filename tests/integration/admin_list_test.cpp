@@ -17,6 +17,7 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <functional>
@@ -142,6 +143,21 @@ TEST(AdminList, is_complete_if_only_some_of_its_readers_may_send_info) {
     const LockAdmin viewer{"redis://viewer:sesame@127.0.0.1:" + std::to_string(server.port()), unhurried};
     const auto reader_of = [&](int page) -> const LockAdmin& { return page % 2 == 0 ? viewer : usual; };
     EXPECT_EQ(without_repeats(names_read_by(reader_of, {.page_size = 10, .time_limit = 0s})), held);
+}
+
+TEST(AdminList, fails_while_a_busy_server_does_not_tell_whether_it_has_restarted) {
+    std::atomic<bool> is_busy = false;
+    const StandIn server{[&](const std::string& request) -> std::optional<Reply> {
+        if (!is_busy || RespFramer::name_of(request) != "INFO") return std::nullopt;
+        return Reply::error("BUSY Redis is busy running a script.");
+    }};
+    fill(server.real_server(), "lock:", 150);
+    const LockAdmin admin{server.url(), unhurried};
+    const ListOptions second{.cursor = admin.list({.page_size = 10}).next, .page_size = 10};
+    is_busy = true;
+    EXPECT_EQ(thrown_by<Error>([&] { return admin.list(second); }).code(), Errc::script_running);
+    is_busy = false;
+    EXPECT_FALSE(admin.list(second).locks.empty());
 }
 
 TEST(AdminList, is_complete_in_a_cluster_whose_slots_move) {
