@@ -61,9 +61,10 @@ inline void detach_blocked(std::thread& thread) noexcept {
     } catch (const std::exception&) {  // no thread, or no memory
         return (shared ? shared->blocked : thread).detach();
     }
-    // The wait has an end, because the calling thread may be the one that is in `dlopen`.
+    // The wait has an end, because the calling thread may be the one that is in `dlopen`. It is short, because the
+    // caller's deadline may have passed.
     std::unique_lock lock{shared->mutex};
-    shared->is_counted = !shared->changed.wait_for(lock, std::chrono::milliseconds{200},
+    shared->is_counted = !shared->changed.wait_for(lock, std::chrono::milliseconds{20},
                                                    [&] { return shared->is_kept_loaded; });
     if (shared->is_counted) ++threads_behind_loader;
 }
