@@ -55,6 +55,8 @@ TEST(FailureTest, names_the_address_unless_it_is_unknown_or_the_fault_has_named_
     EXPECT_EQ(words_of(full(), letter_of), "redis at a: OOM");
     EXPECT_EQ(words_of(full(), [](std::size_t) { return std::string{}; }), "OOM");
     EXPECT_EQ(words_of(down(), letter_of), "c is down");
+    const Verdict open{.code = Errc::no_answer, .detail = words_of_open_request, .node = 1};
+    EXPECT_EQ(words_of(open, letter_of), "redis at b: no answer yet");
 }
 
 TEST(FailureTest, lists_the_nodes_that_did_not_agree) {

@@ -82,7 +82,7 @@ class HoldersQuery {
         std::vector<Verdict> all;
         std::vector<Verdict> ended;
         for (const Node& node : nodes_) {
-            all.push_back(node.is_open() ? Verdict{.code = Errc::no_answer, .detail = "no answer yet"}
+            all.push_back(node.is_open() ? Verdict{.code = Errc::no_answer, .detail = words_of_open_request}
                                          : node.verdict);
             all.back().node = all.size() - 1;
             if (!node.is_open()) ended.push_back(all.back());

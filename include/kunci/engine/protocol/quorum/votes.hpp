@@ -234,7 +234,7 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
     std::vector<Verdict> all;
     for (const LeaseNode& node : nodes) {
         const bool is_open = node.exchange.in_flight() && !node.has_key_too_late;
-        all.push_back(is_open ? Verdict{.code = Errc::no_answer, .detail = "no answer yet"}
+        all.push_back(is_open ? Verdict{.code = Errc::no_answer, .detail = words_of_open_request}
                               : node.exchange.verdict());
         all.back().node = all.size() - 1;
     }
