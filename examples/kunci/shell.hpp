@@ -26,7 +26,11 @@ namespace kunci::command {
     const auto inherited = ::signal(SIGCHLD, SIG_DFL);  // if it is ignored, the kernel drops the exit code
     const pid_t child = spawn_silently(command.front(), command);
     int status = 0;
-    const bool has_ended = child != 0 && TEMP_FAILURE_RETRY(::waitpid(child, &status, 0)) == child;
+    bool has_ended = false;
+    while (child != 0 && !has_ended) {
+        has_ended = ::waitpid(child, &status, 0) == child;
+        if (!has_ended && errno != EINTR) break;
+    }
     ::signal(SIGCHLD, inherited);
     return has_ended && WIFEXITED(status) ? std::optional{WEXITSTATUS(status)} : std::nullopt;
 }
