@@ -40,9 +40,16 @@ class ExaminedServer {
     ExaminedServer(std::string url, const ServerOptions& options, std::optional<ClusterShare> share)
         : url_{std::move(url)}, options_{options}, share_{std::move(share)} {}
 
-    /// Returns another connection, with the URL that the user has given.
-    [[nodiscard]] HiredisConnection connect_again() const {
-        return connect_with(share_ ? share_->cluster_url : url_, options_.connection.acknowledged_by);
+    /// Returns a client for trial locks, with the URL that the user has given.
+    [[nodiscard]] RedisLock new_client() const {
+        // A trial that fails becomes a finding. Without an observer, the client would also warn of work that is lost.
+        static struct : Observer {
+            void on_event(const Event& /*event*/) override {}
+        } silent;
+        ClientOptions client = options_.client;
+        client.observer = &silent;
+        return RedisLock{
+            connect_with(share_ ? share_->cluster_url : url_, options_.connection.acknowledged_by), client};
     }
 
     /// Returns another connection to the address that is examined. It waits for no replica.

@@ -21,7 +21,7 @@ namespace kunci::command {
     // With EVALSHA alone, a lock may work just as long as the server has cached the scripts of others.
     if (is_error(examined.ask({"EVALSHA", "none", "0"}), "NOSCRIPT")) return std::nullopt;
     try {
-        DistributedLock locks{examined.connect_again(), examined.options().client};
+        RedisLock locks = examined.new_client();
         run_trial(locks, examined.lock_name(), false);
     } catch (const Error&) {
         examined.ask({"DEL", examined.lock_key()});

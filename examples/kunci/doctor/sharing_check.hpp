@@ -48,7 +48,7 @@ inline void run_shared_trial(LockOperations& locks, const std::string& name) {
     try {
         if (const std::string rights = rights_missing_for_sharing(examined); !rights.empty())
             return Finding{Grade::warn, "sharing", "forbidden" + effect, grant(examined.url().user, rights)};
-        DistributedLock locks{examined.connect_again(), examined.options().client};
+        RedisLock locks = examined.new_client();
         run_shared_trial(locks, examined.lock_name());
         return std::nullopt;
     } catch (const Error& error) {

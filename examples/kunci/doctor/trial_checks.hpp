@@ -134,7 +134,7 @@ inline void run_trial(LockOperations& locks, const std::string& name, bool fenci
     Finding finding{Grade::ok, "locks", "acquired, refreshed and released, also with a fencing token"};
     bool plain_lock_works = false;
     try {
-        DistributedLock locks{examined.connect_again(), examined.options().client};
+        RedisLock locks = examined.new_client();
         for (const bool fencing : {false, true}) {
             run_trial(locks, examined.lock_name(), fencing);
             plain_lock_works = true;
