@@ -231,13 +231,14 @@ TEST_P(Backlog, keeps_further_acquires_from_the_server_until_it_replies) {
     Client locks = relayed_client();
     relay().drop(Way::to_client);
     std::size_t next_key = 0;
-    const auto is_left_alone = [&] {
+    const auto grants_among = [&](std::size_t acquires) {
         const std::size_t before = grants();
-        for (std::size_t i = 0; i < limit / 2; ++i)
+        for (std::size_t i = 0; i < acquires; ++i)
             EXPECT_TRUE(locks.lock(numbered(next_key++), {.ttl = 5min}).release());
-        return grants() == before;
+        return grants() - before;
     };
-    EXPECT_TRUE(poll_until(is_left_alone, in_the_end));
+    EXPECT_GT(grants_among(limit), 0U);  // outside the wait, since a busy machine may need longer for it
+    EXPECT_TRUE(poll_until([&] { return grants_among(limit / 2) == 0; }, in_the_end));
     const Guard guard = locks.lock("k");
     heal();
     EXPECT_TRUE(servers_.all_get("k"));
