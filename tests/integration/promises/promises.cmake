@@ -3,7 +3,11 @@
 kunci_add_gtest(integration/promises integration/promises/asio_clients.cpp
     integration/promises/blocking_clients.cpp integration/promises/callback_clients.cpp)
 target_link_libraries(kunci_promises_tests PRIVATE kunci_asio $<TARGET_NAME_IF_EXISTS:kunci_no_function_check>)
-target_link_options(kunci_promises_tests PRIVATE LINKER:--wrap=getaddrinfo)  # see moved_name_test.cpp
+if(CMAKE_CROSSCOMPILING)  # zig's linker has no --wrap
+    set_source_files_properties(integration/promises/moved_name_test.cpp PROPERTIES HEADER_FILE_ONLY ON)
+else()
+    target_link_options(kunci_promises_tests PRIVATE LINKER:--wrap=getaddrinfo)  # see moved_name_test.cpp
+endif()
 kunci_needs(kunci_promises_tests KUNCI_WALL_CLOCK_SHIM kunci_wall_clock_shim)
 if(NOT KUNCI_SANITIZE)
     kunci_repeat_over_tls(promises "*/LossInTime.*/blocking_the_*:*/LossInTime.*/asio_the_*:*/Destructor.ends_*")
