@@ -69,6 +69,20 @@ inline void detach_blocked(std::thread& thread) noexcept {
     if (shared->is_counted) ++threads_behind_loader;
 }
 
+/// Keeps the code loaded for the threads that are behind the loader. The calling thread then does not end before they
+/// have had their turn. That wait has a limit, because a forked child has their count but not the threads.
+[[gnu::visibility("hidden")]] inline void keep_code_loaded_for_others() noexcept {
+    struct AtThreadExit {
+        ~AtThreadExit() {
+            const os::CancellationDeferred deferred;
+            for (int waited_ms = 0; threads_behind_loader != 0 && waited_ms < 1000; ++waited_ms)
+                std::this_thread::sleep_for(std::chrono::milliseconds{1});
+        }
+    };
+    os::keep_code_loaded();
+    [[maybe_unused]] static thread_local const AtThreadExit wait;
+}
+
 /// A plug-in's constructor may make and destroy a client, and `dlclose` may follow before a detached thread gets its
 /// turn at the loader. The thread that destroys this object then keeps the code loaded in its place.
 ///
@@ -79,7 +93,7 @@ class LoadedCodeKeeper {
     LoadedCodeKeeper(const LoadedCodeKeeper&) = delete;
     LoadedCodeKeeper& operator=(const LoadedCodeKeeper&) = delete;
     ~LoadedCodeKeeper() {
-        if (threads_behind_loader != 0) os::keep_code_loaded();
+        if (threads_behind_loader != 0) keep_code_loaded_for_others();
     }
 };
 

@@ -29,6 +29,7 @@ void await_end_of(int pipe) {
 
 /// Returns whether a look-up that calls `meanwhile` has ended within `time`.
 bool look_up(kunci::Duration time, const std::function<void()>& meanwhile) {
+    const kunci::detail::LoadedCodeKeeper keeper;  // as in a client
     redis::Resolver resolver{kunci::parse_redis_url("redis://redis.test"),
                              [meanwhile](const std::string& /*host*/, std::uint16_t port) {
                                  meanwhile();
@@ -39,7 +40,6 @@ bool look_up(kunci::Duration time, const std::function<void()>& meanwhile) {
 
 /// Leaves a look-up behind if the host names a pipe, as a client does that is made and destroyed in a constructor.
 bool look_up_in_dlopen() {
-    const kunci::detail::LoadedCodeKeeper keeper;
     const char* pipe =
         std::getenv("KUNCI_TEST_PIPE");  // NOLINT(concurrency-mt-unsafe): the host has set it before
     return pipe == nullptr ? look_up(30s, [] {}) : look_up(1ms, [fd = std::stoi(pipe)] { await_end_of(fd); });
