@@ -145,18 +145,22 @@ TEST(AdminList, is_complete_if_only_some_of_its_readers_may_send_info) {
     EXPECT_EQ(without_repeats(names_read_by(reader_of, {.page_size = 10, .time_limit = 0s})), held);
 }
 
-TEST(AdminList, fails_while_a_busy_server_does_not_tell_whether_it_has_restarted) {
-    std::atomic<bool> is_busy = false;
+TEST(AdminList, fails_while_a_busy_server_or_a_proxy_does_not_tell_whether_it_has_restarted) {
+    std::atomic<const char*> error = nullptr;
     const StandIn server{[&](const std::string& request) -> std::optional<Reply> {
-        if (!is_busy || RespFramer::name_of(request) != "INFO") return std::nullopt;
-        return Reply::error("BUSY Redis is busy running a script.");
+        const char* text = error;
+        if (text == nullptr || RespFramer::name_of(request) != "INFO") return std::nullopt;
+        return Reply::error(text);
     }};
     fill(server.real_server(), "lock:", 150);
     const LockAdmin admin{server.url(), unhurried};
     const ListOptions second{.cursor = admin.list({.page_size = 10}).next, .page_size = 10};
-    is_busy = true;
+    error = "BUSY Redis is busy running a script.";
     EXPECT_EQ(thrown_by<Error>([&] { return admin.list(second); }).code(), Errc::script_running);
-    is_busy = false;
+    error = "no upstream host";
+    EXPECT_TRUE(
+        std::string{thrown_by<Error>([&] { return admin.list(second); }).what()}.ends_with(error.load()));
+    error = nullptr;
     EXPECT_FALSE(admin.list(second).locks.empty());
 }
 

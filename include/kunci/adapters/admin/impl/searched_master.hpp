@@ -3,9 +3,9 @@
 #include <kunci/adapters/admin/impl/cursor.hpp>
 #include <kunci/adapters/admin/impl/servers.hpp>
 #include <kunci/connection/command.hpp>
+#include <kunci/connection/error_phrases.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/connection/server_error.hpp>
 #include <kunci/connection/server_info.hpp>
 #include <kunci/detail/slot_owner.hpp>
 #include <kunci/engine/redis/cluster/layout.hpp>
@@ -56,11 +56,9 @@ class SearchedMaster {
     /// Returns a checksum of the run ID, or 0 if the server does not tell it to this user.
     [[nodiscard]] std::uint32_t run() const {
         const Outcome info = ask(Command{"INFO"}.add("server"));
-        if (info.reply().is(Reply::Kind::error)) {
-            // A passing error such as BUSY would hide a restart from a user who may see it.
-            const std::optional<Errc> code = not_executed_error(server_error_word(info.reply().text()));
-            if (code && !is_permanent(*code)) refuse(info.reply(), "INFO");
-        }
+        // A temporary error such as BUSY would hide a restart from a user who may see it.
+        if (info.reply().is(Reply::Kind::error) && is_temporary_error(info.reply().text()))
+            refuse(info.reply(), "INFO");
         const std::optional<std::string_view> id = info_field(info.reply().text(), "run_id");
         return id ? checksum_of(*id) : 0;
     }
