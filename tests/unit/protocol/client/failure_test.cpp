@@ -33,7 +33,8 @@ Verdict full() {
     return {.answer = Answer::failed, .code = Errc::out_of_memory, .detail = "OOM", .in_reply = true};
 }
 Verdict down() {
-    return {.answer = Answer::failed, .code = Errc::unreachable, .detail = "c is down"};
+    return interpret_fault(
+        {.delivery = Fault::Delivery::not_sent, .code = Errc::unreachable, .message = "c is down"});
 }
 
 Verdict of_nodes(Verdict common, std::vector<Verdict> nodes) {
@@ -57,6 +58,7 @@ TEST(FailureTest, names_the_address_unless_it_is_unknown_or_the_fault_has_named_
     EXPECT_EQ(words_of(down(), letter_of), "c is down");
     const Verdict open{.code = Errc::no_answer, .detail = words_of_open_request, .node = 1};
     EXPECT_EQ(words_of(open, letter_of), "redis at b: no answer yet");
+    EXPECT_TRUE(words_of(granted_too_late(), letter_of).starts_with("redis at a: it was granted too late"));
 }
 
 TEST(FailureTest, lists_the_nodes_that_did_not_agree) {

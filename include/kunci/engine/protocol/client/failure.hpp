@@ -63,11 +63,9 @@ struct Result {
     return words.empty() ? cause_of(code) : words;
 }
 
-/// Describes one node's verdict. Adds the node's address, unless the text comes from a fault, which already
-/// contains it.
+/// Describes one node's verdict, with the node's address.
 [[nodiscard]] inline std::string words_of_one(const Verdict& said, const AddressOf& address_of) {
-    if (!said.in_reply && !said.detail.empty() && said.detail.view() != words_of_open_request)
-        return said.detail.str();
+    if (said.detail_has_address) return said.detail.str();
     const std::string words{words_or_cause(said.detail.view(), said.code)};
     const std::string address = address_of(said.node);
     return address.empty() ? words : "redis at " + address + ": " + words;
