@@ -61,8 +61,9 @@ inline void detach_blocked(std::thread& thread) noexcept {
     } catch (const std::exception&) {  // no thread, or no memory
         return (shared ? shared->blocked : thread).detach();
     }
-    // The wait has an end, because the calling thread may be the one that is in `dlopen`. It is short, because the
-    // caller's deadline may have passed.
+    // Without this wait, `LoadedCodeKeeper` would often keep the plug-in loaded for the life of a thread of the host.
+    // It has an end, because the calling thread may be the one that is in `dlopen`. It is short, because the caller's
+    // deadline may have passed.
     std::unique_lock lock{shared->mutex};
     shared->is_counted = !shared->changed.wait_for(lock, std::chrono::milliseconds{20},
                                                    [&] { return shared->is_kept_loaded; });
