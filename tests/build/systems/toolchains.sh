@@ -10,6 +10,7 @@ use_zig() {
     # Unless told otherwise, zig adds debug information and a sanitizer. The sanitizer would enlarge the stack frames.
     for tool in cc c++; do write_launcher "$1/bin/$tool" "$zig" "$tool" -target "$2" -g0 -fno-sanitize=undefined; done
     for tool in ar ranlib; do write_launcher "$1/bin/$tool" "$zig" "$tool"; done
+    linker_lacks_wrap=ON
 }
 
 # use_debians_libraries PREFIX TRIPLET: the same with the glibc and libstdc++ of Debian's cross compiler, as on an Arm
@@ -20,6 +21,7 @@ use_debians_libraries() {
     write_launcher "$1/bin/cc" clang-22 "--target=$2"
     write_launcher "$1/bin/c++" clang++-22 "--target=$2"
     for tool in ar ranlib; do write_launcher "$1/bin/$tool" "$2-$tool"; done
+    linker_lacks_wrap=OFF
 }
 
 # write_toolchain PREFIX SYSTEM PROCESSOR LINKER-FLAGS: makes PREFIX/toolchain.cmake.
@@ -33,6 +35,7 @@ set(CMAKE_AR "$1/bin/ar" CACHE FILEPATH "")
 set(CMAKE_RANLIB "$1/bin/ranlib" CACHE FILEPATH "")
 set(CMAKE_INSTALL_NAME_TOOL false CACHE FILEPATH "")
 set(CMAKE_LINK_DEPENDS_USE_LINKER OFF) # zig refuses --dependency-file
+set(KUNCI_LINKER_LACKS_WRAP $linker_lacks_wrap)
 set(CMAKE_EXE_LINKER_FLAGS_INIT "$4")
 set(CMAKE_CROSSCOMPILING_EMULATOR ${emulator[*]})
 set(CMAKE_FIND_ROOT_PATH "$1")

@@ -3,7 +3,7 @@
 kunci_add_gtest(integration/promises integration/promises/asio_clients.cpp
     integration/promises/blocking_clients.cpp integration/promises/callback_clients.cpp)
 target_link_libraries(kunci_promises_tests PRIVATE kunci_asio $<TARGET_NAME_IF_EXISTS:kunci_no_function_check>)
-if(CMAKE_CROSSCOMPILING)  # zig's linker has no --wrap
+if(KUNCI_LINKER_LACKS_WRAP)  # set by the toolchain files of tests/build/systems
     set_source_files_properties(integration/promises/moved_name_test.cpp PROPERTIES HEADER_FILE_ONLY ON)
 else()
     target_link_options(kunci_promises_tests PRIVATE LINKER:--wrap=getaddrinfo)  # see moved_name_test.cpp
