@@ -83,6 +83,8 @@ function(kunci_add_catch2 label folder)
         set_source_files_properties(support/catch_main.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
             COMPILE_OPTIONS "-O0;-fno-sanitize=all")  # only Catch2 itself is in it
     endif()
+    # Catch2's macros use __COUNTER__.
+    target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:Clang>:-Wno-c2y-extensions>)
     # Catch2 2 knows no TEST_LAUNCHER.
     set_property(TARGET ${target} APPEND PROPERTY CROSSCOMPILING_EMULATOR ${CMAKE_TEST_LAUNCHER})
     catch_discover_tests(${target} TEST_PREFIX ${label}. PROPERTIES LABELS ${label} TIMEOUT ${KUNCI_HANG_LIMIT})
