@@ -158,8 +158,7 @@ TEST(AdminList, fails_while_a_busy_server_or_a_proxy_does_not_tell_whether_it_ha
     error = "BUSY Redis is busy running a script.";
     EXPECT_EQ(thrown_by<Error>([&] { return admin.list(second); }).code(), Errc::script_running);
     error = "no upstream host";
-    EXPECT_TRUE(
-        std::string{thrown_by<Error>([&] { return admin.list(second); }).what()}.ends_with(error.load()));
+    EXPECT_EQ(thrown_by<Error>([&] { return admin.list(second); }).code(), Errc::unreachable);
     error = nullptr;
     EXPECT_FALSE(admin.list(second).locks.empty());
 }

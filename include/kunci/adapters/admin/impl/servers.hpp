@@ -46,6 +46,7 @@ namespace kunci::detail::admin {
     const ErrorPhrase* known = find_phrase(reply.text());
     if (known != nullptr && !known->hint.empty() && known->hint != needs_scripts)
         return Error{known->code, text + std::string{known->hint}};
+    if (const std::optional<Errc> code = proxy_error(reply.text())) return Error{*code, text};
     return Error{not_executed_error(word).value_or(Errc::server_refused), text + hint_for(word)};
 }
 
