@@ -78,6 +78,10 @@ TEST(FailureTest, has_no_words_for_a_refusal_unless_a_node_has_failed) {
         words_of(of_nodes(refused(), {refused(), refused(), down()}), letter_of).ends_with("c is down"));
 }
 
+TEST(FailureTest, blames_no_nodes_if_all_agreed) {
+    EXPECT_EQ(words_of(of_nodes({}, {agreed(), agreed(), agreed()}), letter_of), "");
+}
+
 TEST(FailureTest, says_what_is_known_about_the_holder) {
     Verdict verdict = refused();
     EXPECT_EQ(failure_of_refusal("k", verdict, {1001us, true}, letter_of).what,

@@ -71,8 +71,8 @@ struct Result {
     return address.empty() ? words : "redis at " + address + ": " + words;
 }
 
-/// Describes a verdict. With several nodes, lists those that did not agree. Returns an empty string if the
-/// verdict only says that another client holds the lock.
+/// Describes a verdict. With several nodes, lists those that did not agree. Returns an empty string if all agreed, or
+/// if the verdict only says that another client holds the lock.
 [[nodiscard]] inline std::string words_of(const Verdict& verdict, const AddressOf& address_of) {
     if (verdict.nodes == nullptr) {
         return verdict.detail.empty() ? std::string{} : words_of_one(verdict, address_of);
@@ -88,7 +88,7 @@ struct Result {
         worth_saying |= !each.is_definite() || !each.detail.empty();
         words += "; " + without_full_stop(words_of_one(each, address_of));
     }
-    if (!worth_saying) return {};
+    if (!worth_saying || agreed == verdict.nodes->size()) return {};
     return std::to_string(agreed) + " of " + std::to_string(verdict.nodes->size()) + " nodes agreed" + words;
 }
 
