@@ -3,6 +3,7 @@
 #include <kunci/testing.hpp>
 
 #include "support/child_process.hpp"
+#include "support/repeat_if_stalled.hpp"
 
 #include <gtest/gtest.h>
 
@@ -179,7 +180,9 @@ TEST(RedlockInASplitVote, gets_out_of_its_own_way_though_the_background_is_slow)
     }
     Redlock locks{std::move(servers), clock};
     std::error_code error;
-    EXPECT_TRUE(locks.lock("k", {.auto_refresh = false}, error).was_free()) << error.message();
+    // A key that refuses for 150 ms counts as a holder's, and the third server's refuses several rounds.
+    EXPECT_TRUE(locks.lock("k", {.auto_refresh = false}, error).was_free())
+        << error.message() << kunci::test::repeat_if_stalled(std::chrono::milliseconds{20});
 }
 
 TEST(DistributedLockErrors, know_of_no_nodes) {
