@@ -84,17 +84,22 @@ inline void detach_blocked(std::thread& thread) noexcept {
     [[maybe_unused]] static thread_local const AtThreadExit wait;
 }
 
+/// The thread that has loaded this code. The priority sets it before the application's own constructors run.
+[[gnu::visibility("hidden"), gnu::init_priority(101)]] inline const std::thread::id loading_thread =
+    std::this_thread::get_id();
+
 /// A plug-in's constructor may make and destroy a client, and `dlclose` may follow before a detached thread gets its
-/// turn at the loader. The thread that destroys this object then keeps the code loaded in its place.
+/// turn at the loader. The loading thread then keeps the code loaded in its place, when it destroys this object.
 ///
-/// `detach_blocked` cannot do that: it may run on a thread that the constructor is going to join.
+/// No other thread may wait for the loader: the constructor may be about to join it.
 class LoadedCodeKeeper {
   public:
     LoadedCodeKeeper() = default;
     LoadedCodeKeeper(const LoadedCodeKeeper&) = delete;
     LoadedCodeKeeper& operator=(const LoadedCodeKeeper&) = delete;
     ~LoadedCodeKeeper() {
-        if (threads_behind_loader != 0) keep_code_loaded_for_others();
+        if (threads_behind_loader != 0 && std::this_thread::get_id() == loading_thread)
+            keep_code_loaded_for_others();
     }
 };
 

@@ -14,6 +14,7 @@
 #include <functional>
 #include <future>
 #include <memory>
+#include <stop_token>
 #include <string>
 #include <thread>
 
@@ -27,7 +28,7 @@ void await_end_of(int pipe) {
     }
 }
 
-/// Returns whether a look-up that calls `meanwhile` has ended within `time`.
+/// Returns whether a look-up that calls `meanwhile` has ended within `time`. It can be stopped, as in the background.
 bool look_up(kunci::Duration time, const std::function<void()>& meanwhile) {
     const kunci::detail::LoadedCodeKeeper keeper;  // as in a client
     redis::Resolver resolver{kunci::parse_redis_url("redis://redis.test"),
@@ -35,26 +36,36 @@ bool look_up(kunci::Duration time, const std::function<void()>& meanwhile) {
                                  meanwhile();
                                  return redis::get_addresses("127.0.0.1", port, AI_NUMERICHOST);
                              }};
-    return !resolver.resolve(kunci::SteadyClock::now() + time).endpoints.empty();
+    const std::stop_source source;
+    const std::stop_token stop = source.get_token();
+    return !resolver.resolve({kunci::SteadyClock::now() + time, &stop}).endpoints.empty();
+}
+
+/// Returns whether a name server that is slow, but answers in time, has left no thread behind.
+bool looks_up_slowly() {
+    return look_up(30s, [] { std::this_thread::sleep_for(100ms); }) &&
+           kunci::detail::threads_behind_loader == 0;
 }
 
 /// Leaves a look-up behind if the host names a pipe, as a client does that is made and destroyed in a constructor.
 bool look_up_in_dlopen() {
     const char* pipe =
         std::getenv("KUNCI_TEST_PIPE");  // NOLINT(concurrency-mt-unsafe): the host has set it before
-    return pipe == nullptr ? look_up(30s, [] {}) : look_up(1ms, [fd = std::stoi(pipe)] { await_end_of(fd); });
+    if (pipe == nullptr) return looks_up_slowly();
+    const auto leave_one = [fd = std::stoi(pipe)] { return look_up(1ms, [fd] { await_end_of(fd); }); };
+    std::thread{leave_one}.join();  // it must not wait for the loader
+    return leave_one();
 }
 
 const bool has_looked_up_in_dlopen = look_up_in_dlopen();
 
-/// As a static guard does whose release must connect anew. The name server is slow, but answers in time.
+/// As a static guard does whose release must connect anew.
 struct LookUpInDlclose {
     LookUpInDlclose() = default;
     LookUpInDlclose(const LookUpInDlclose&) = delete;
     LookUpInDlclose& operator=(const LookUpInDlclose&) = delete;
     ~LookUpInDlclose() {  // NOLINT(bugprone-exception-escape): that fails the test
-        const bool is_found = look_up(30s, [] { std::this_thread::sleep_for(100ms); });
-        if (!is_found || kunci::detail::threads_behind_loader != 0) std::abort();
+        if (!looks_up_slowly()) std::abort();
     }
 };
 

@@ -87,7 +87,7 @@ class LookUp {
   public:
     using Function = std::function<Addresses()>;
 
-    /// Waits for a prompt answer, or for any if `limit` has no stop token, but not beyond `limit`. Throws
+    /// Waits for the answer within `limit`. If only a stop can end that, it waits only for a prompt answer. Throws
     /// `std::system_error` if no thread can be started.
     LookUp(Function function, const Limit& limit) : state_{std::make_shared<State>()} {
         const os::CancellationDeferred deferred;
@@ -103,9 +103,10 @@ class LookUp {
             std::unique_lock lock{state_->mutex};
             is_done = state_->done.wait_for(lock, time, [this] { return state_->result.has_value(); });
         }
-        // The caller may be a destructor in `dlclose`, where it is too late to keep a detached thread's code loaded. A
-        // wait with a stop token must not put that off, because such a destructor may stop it.
-        if (!is_done && limit.stop() == nullptr) is_done = await_result(limit);
+        // Detaching needs the loader, and the caller may be inside `dlopen` or `dlclose`. So it comes last. Only a wait
+        // without a deadline cannot put it off: it may last until a destructor in `dlclose` stops it.
+        const bool ends_only_by_stop = limit.stop() != nullptr && limit.deadline() == Deadline::max();
+        if (!is_done && !ends_only_by_stop) is_done = await_result(limit);
         is_done ? thread.join() : detach_blocked(thread);
     }
 
