@@ -71,6 +71,10 @@ function(kunci_repeat_over_tls folder filter)
     endif()
 endfunction()
 
+# Catch2's macros use __COUNTER__. An option of the program itself would come before -Wpedantic, which undoes it.
+add_library(kunci_catch2_settings INTERFACE)
+target_compile_options(kunci_catch2_settings INTERFACE $<$<CXX_COMPILER_ID:Clang>:-Wno-c2y-extensions>)
+
 # kunci_add_catch2(<suite> <folder>)
 function(kunci_add_catch2 label folder)
     set(target kunci_${label}_tests)
@@ -83,8 +87,7 @@ function(kunci_add_catch2 label folder)
         set_source_files_properties(support/catch_main.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
             COMPILE_OPTIONS "-O0;-fno-sanitize=all")  # only Catch2 itself is in it
     endif()
-    # Catch2's macros use __COUNTER__.
-    target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:Clang>:-Wno-c2y-extensions>)
+    target_link_libraries(${target} PRIVATE kunci_catch2_settings)
     # Catch2 2 knows no TEST_LAUNCHER.
     set_property(TARGET ${target} APPEND PROPERTY CROSSCOMPILING_EMULATOR ${CMAKE_TEST_LAUNCHER})
     catch_discover_tests(${target} TEST_PREFIX ${label}. PROPERTIES LABELS ${label} TIMEOUT ${KUNCI_HANG_LIMIT})
