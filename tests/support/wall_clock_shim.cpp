@@ -4,6 +4,7 @@
 
 #include <dlfcn.h>
 #include <netdb.h>
+#include <sys/syscall.h>
 #include <sys/time.h>
 #include <time.h>
 #include <unistd.h>
@@ -20,15 +21,14 @@ std::int64_t offset_of(clockid_t id) {
     return id == CLOCK_BOOTTIME ? offsets->boot : offsets->wall;
 }
 
-template <typename Function>
-Function* real(const char* name) {
-    return reinterpret_cast<Function*>(::dlsym(RTLD_NEXT, name));
+/// Not by `dlsym`: that may free memory, and AddressSanitizer's allocator then reads the clock.
+int real_clock(clockid_t id, timespec* result) {
+    return static_cast<int>(::syscall(SYS_clock_gettime, id, result));
 }
 
 timespec shifted_now(clockid_t id = CLOCK_REALTIME) {
-    static auto* const clock = real<int(clockid_t, timespec*)>("clock_gettime");
     timespec now{};
-    clock(id, &now);
+    real_clock(id, &now);
     constexpr std::int64_t second = 1'000'000'000;
     const std::int64_t total = now.tv_sec * second + now.tv_nsec + offset_of(id);
     return {static_cast<time_t>(total / second), static_cast<long>(total % second)};
@@ -39,8 +39,8 @@ timespec shifted_now(clockid_t id = CLOCK_REALTIME) {
 extern "C" {
 
 int clock_gettime(clockid_t id, timespec* result) {
-    static auto* const clock = real<int(clockid_t, timespec*)>("clock_gettime");
-    if (id != CLOCK_REALTIME && id != CLOCK_REALTIME_COARSE && id != CLOCK_BOOTTIME) return clock(id, result);
+    if (id != CLOCK_REALTIME && id != CLOCK_REALTIME_COARSE && id != CLOCK_BOOTTIME)
+        return real_clock(id, result);
     *result = shifted_now(id == CLOCK_BOOTTIME ? id : CLOCK_REALTIME);
     return 0;
 }
@@ -58,8 +58,7 @@ time_t time(time_t* result) {
 }
 
 int getaddrinfo(const char* node, const char* service, const addrinfo* hints, addrinfo** result) {
-    static auto* const look_up =
-        real<int(const char*, const char*, const addrinfo*, addrinfo**)>("getaddrinfo");
+    static auto* const look_up = reinterpret_cast<decltype(&getaddrinfo)>(::dlsym(RTLD_NEXT, "getaddrinfo"));
     const char* slow = std::getenv("KUNCI_SLOW_NAMES");
     const bool by_name = hints == nullptr || (hints->ai_flags & AI_NUMERICHOST) == 0;
     if (slow != nullptr && by_name) ::usleep(static_cast<useconds_t>(std::atoi(slow)) * 1000);
