@@ -88,7 +88,8 @@ TEST_P(Limits, a_new_server_that_lacks_locks_has_their_holders_told_and_keeps_th
     const std::size_t refreshes = successors[0].server.executed(is_shared() ? "zadd" : "pttl");
     for (Guard& each : kept) EXPECT_TRUE(each.release());
     if (is_redlock()) return;
-    EXPECT_LE(refreshes, kept.size() + 1) << "one refresh each";
+    // A key that is found missing over 500 ms after the new server has all guards refreshed again.
+    EXPECT_LE(refreshes, kept.size() + 1) << "one refresh each " << repeat_if_stalled(100ms);
     for (Guard& each : missing) EXPECT_FALSE(each.release());
 }
 
