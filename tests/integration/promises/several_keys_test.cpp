@@ -126,11 +126,12 @@ TEST_P(SeveralKeys, are_taken_again_if_one_is_lost_during_the_wait) {
 TEST_P(SeveralKeys, fail_if_one_is_lost_and_the_wait_is_over) {
     Client locks = relayed_client();
     servers_.each_relay([](Relay& relay) { relay.delay(Way::to_client, 100ms, 100ms); });
-    const std::vector<std::string> keys{"a", "b", "c", "d", "e", "f"};
-    const LockOptions brief{.ttl = 500ms, .auto_refresh = false, .hold_at_least = 5min};
+    // Their round trips together outlast the ttl. Each is well below a quarter of it, the limit of a Redlock's try.
+    const std::vector<std::string> keys{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"};
+    const LockOptions brief{.ttl = 1s, .auto_refresh = false, .hold_at_least = 5min};
     std::error_code error;
     EXPECT_FALSE(locks.try_lock_all(keys, brief, error));
-    EXPECT_EQ(error, Errc::lease_lost) << repeat_if_stalled(100ms) << error.message();
+    EXPECT_EQ(error, Errc::lease_lost) << repeat_if_stalled(50ms) << error.message();
     EXPECT_TRUE(servers_.become_empty(in_the_end));
 }
 
