@@ -1,6 +1,7 @@
 #pragma once
 
 #include "support/locks_on_redis.hpp"
+#include "support/notes_of_groups.hpp"
 #include "support/troubles.hpp"
 
 #include <algorithm>
@@ -103,7 +104,8 @@ class Servers {
     }
     /// A group's note of when it leaves gaps does not count. That lives for a minute if a writer has used one.
     [[nodiscard]] bool become_empty(const Patience& time) const {
-        return poll_until([&] { return keys() == sum(notes_of_groups); }, time);
+        const auto notes = [](const Bench& bench) { return notes_of_groups(bench.server); };
+        return poll_until([&] { return keys() == sum(notes); }, time);
     }
 
     [[nodiscard]] static std::string owner_on(const RedisServer& server, const std::string& key) {
@@ -114,13 +116,6 @@ class Servers {
     }
 
   private:
-    [[nodiscard]] static std::int64_t notes_of_groups(const Bench& bench) {
-        const Reply hashes = bench.server.command({"KEYS", "waiters-alive:*"});
-        return std::ranges::count_if(hashes.elements(), [&](const Reply& key) {
-            return bench.server.command({"HEXISTS", key.text(), "quiet"}).integer() == 1;
-        });
-    }
-
     template <typename Question>
     [[nodiscard]] std::vector<std::invoke_result_t<Question, const Bench&>> ask(Question question) const {
         std::vector<std::invoke_result_t<Question, const Bench&>> answers;
