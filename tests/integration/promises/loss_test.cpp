@@ -205,7 +205,7 @@ TEST_P(Loss, ends_the_hold_of_a_holder_that_is_stuck) {
     const auto took =
         time_of([&] { EXPECT_TRUE(other.lock("k", {.wait_timeout = 10s, .limit = 1}).held()); });
     EXPECT_FALSE(stuck.held()) << "two holders";
-    EXPECT_GE(took, 500ms) << repeat_if_stalled(100ms);
+    EXPECT_GE(took, 500ms) << repeat_if_stalled(50ms);  // a refresh has a sixth of the ttl
     EXPECT_LE(took, 700ms + 300ms + slack);
     expect_told_in_time(stuck, told);
     EXPECT_TRUE(observer_.await(Kind::lost));

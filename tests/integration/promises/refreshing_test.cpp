@@ -102,13 +102,15 @@ TEST_P(Refreshing, ends_once_though_many_threads_release_the_guard_at_once) {
             });
         }
         for (int i = 0; i < rounds; ++i) {
-            guard = locks.lock("k", {.ttl = 30ms, .wait_timeout = 10s});
+            std::error_code error;  // after an exception, the crew would wait for ever
+            guard = locks.lock("k", {.ttl = 30ms, .wait_timeout = 10s}, error);
+            EXPECT_FALSE(error) << error.message() << repeat_if_stalled(15ms);
             start.arrive_and_wait();
             start.arrive_and_wait();
         }
     }
     EXPECT_LE(released, rounds);
-    EXPECT_GE(released, rounds / 2) << "few were lost before, by their short TTL";
+    EXPECT_GE(released, rounds / 2) << "few were lost before, by their short TTL" << repeat_if_stalled(15ms);
     EXPECT_TRUE(is_given_back());
 }
 
