@@ -138,6 +138,25 @@ inline constexpr std::array proxy_errors{
     return std::nullopt;
 }
 
+/// What an error reply means, whatever the command was.
+struct KnownError {
+    Errc code;
+    std::string_view code_word;  ///< Empty for the error of a proxy.
+    std::string_view hint;       ///< To be appended to the message.
+    bool may_have_executed = false;
+};
+
+/// Classifies `error` by its code word, by a phrase, or as that of a proxy. The result may refer to `error`.
+[[nodiscard]] inline std::optional<KnownError> classify_error(std::string_view error) {
+    const std::string_view word = server_error_word(error);
+    if (const auto code = not_executed_error(word)) return KnownError{*code, word, hint_for(word)};
+    if (const auto* known = find_phrase(error)) return KnownError{known->code, known->code_word, known->hint};
+    const std::optional<Errc> code = proxy_error(error);
+    if (!code) return std::nullopt;
+    return KnownError{*code, "", " (from a proxy, about the server behind it)",
+                      group_of(*code) != Errc::unreachable};
+}
+
 /// Whether a question that has got this error may succeed later, for example after the server has loaded its data.
 [[nodiscard]] inline bool is_temporary_error(std::string_view error) {
     return proxy_error(error) ||

@@ -39,15 +39,12 @@ namespace kunci::detail::admin {
 /// Returns the `Error` for an error reply of the server at `address`.
 [[nodiscard]] inline Error error_of(const std::string& address, const Reply& reply) {
     KUNCI_ASSERT(reply.is(Reply::Kind::error));
-    const std::string_view word = server_error_word(reply.text());
     // The arguments that Redis quotes may be a token.
     const std::string text = "redis at " + address + ": " + std::string{without_arguments(reply.text())};
+    const std::optional<KnownError> known = classify_error(reply.text());
     // `needs_scripts` would be wrong for most unknown commands, such as SCAN.
-    const ErrorPhrase* known = find_phrase(reply.text());
-    if (known != nullptr && !known->hint.empty() && known->hint != needs_scripts)
-        return Error{known->code, text + std::string{known->hint}};
-    if (const std::optional<Errc> code = proxy_error(reply.text())) return Error{*code, text};
-    return Error{not_executed_error(word).value_or(Errc::server_refused), text + hint_for(word)};
+    if (!known || known->hint == needs_scripts) return Error{Errc::server_refused, text};
+    return Error{known->code, text + std::string{known->hint}};
 }
 
 /// Returns the `Error` for a fault or an error reply in `outcome`, unless the reply begins with the word `expected`.
