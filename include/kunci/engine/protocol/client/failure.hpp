@@ -65,17 +65,23 @@ struct Result {
 
 /// Describes one node's verdict, with the node's address.
 [[nodiscard]] inline std::string words_of_one(const Verdict& said, const AddressOf& address_of) {
-    if (said.detail_has_address) return said.detail.str();
-    const std::string words{words_or_cause(said.detail.view(), said.code)};
+    std::string words{words_or_cause(said.detail.view(), said.code)};
+    // Most faults name their server. In a cluster or behind Sentinel, that is more exact than the node's address.
+    if (said.is_from_fault && words.starts_with("redis at ")) return words;
     const std::string address = address_of(said.node);
-    return address.empty() ? words : "redis at " + address + ": " + words;
+    const std::string without_database =
+        address.starts_with('/') ? address : address.substr(0, address.find('/'));
+    const bool is_named = said.is_from_fault && words.find(without_database) != std::string::npos;
+    return address.empty() || is_named ? words : "redis at " + address + ": " + words;
 }
 
 /// Describes a verdict. With several nodes, lists those that did not agree. Returns an empty string if all agreed, or
 /// if the verdict only says that another client holds the lock.
 [[nodiscard]] inline std::string words_of(const Verdict& verdict, const AddressOf& address_of) {
     if (verdict.nodes == nullptr) {
-        return verdict.detail.empty() ? std::string{} : words_of_one(verdict, address_of);
+        // A connection that has just failed may block if it is asked for its address.
+        if (verdict.is_from_fault || verdict.detail.empty()) return verdict.detail.str();
+        return words_of_one(verdict, address_of);
     }
     std::string words;
     std::size_t agreed = 0;
