@@ -178,7 +178,7 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     [[nodiscard]] std::string describe_last_refresh(const Locked& locked) const {
         const protocol::Verdict* last = locked->verdict();
         if (last == nullptr) return {};
-        std::string words = protocol::words_of(*last, client().address_of());
+        std::string words = protocol::words_of_refresh(*last, client().address_of());
         SettingsCheck* settings = client().nodes->settings();
         if (settings == nullptr) return words;
         return protocol::with_likely_cause(words, settings->likely_cause_of_loss(key(), *last, grant().ttl));

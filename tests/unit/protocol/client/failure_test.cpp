@@ -92,8 +92,11 @@ TEST(FailureTest, has_no_words_for_a_refusal_unless_a_node_has_failed) {
         words_of(of_nodes(refused(), {refused(), refused(), down()}), letter_of).ends_with("c is down"));
 }
 
-TEST(FailureTest, blames_no_nodes_if_all_agreed) {
-    EXPECT_EQ(words_of(of_nodes({}, {agreed(), agreed(), agreed()}), letter_of), "");
+TEST(FailureTest, blames_no_node_for_a_refresh_that_a_quorum_has_confirmed) {
+    EXPECT_EQ(words_of_refresh(of_nodes({}, {agreed(), agreed(), agreed()}), letter_of), "");
+    EXPECT_EQ(words_of_refresh(of_nodes({}, {agreed(), agreed(), down()}), letter_of), "");
+    EXPECT_EQ(words_of_refresh(of_nodes({}, {agreed(), full(), down()}), letter_of),
+              "1 of 3 nodes agreed; redis at b: OOM; c is down");
 }
 
 TEST(FailureTest, says_what_is_known_about_the_holder) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/acquire/wait/caller.hpp>
@@ -75,8 +76,8 @@ struct Result {
     return address.empty() || is_named ? words : "redis at " + address + ": " + words;
 }
 
-/// Describes a verdict. With several nodes, lists those that did not agree. Returns an empty string if all agreed, or
-/// if the verdict only says that another client holds the lock.
+/// Describes a verdict. With several nodes, lists those that did not agree. Returns an empty string if the
+/// verdict only says that another client holds the lock.
 [[nodiscard]] inline std::string words_of(const Verdict& verdict, const AddressOf& address_of) {
     if (verdict.nodes == nullptr) {
         // A connection that has just failed may block if it is asked for its address.
@@ -94,13 +95,17 @@ struct Result {
         worth_saying |= !each.is_definite() || !each.detail.empty();
         words += "; " + without_full_stop(words_of_one(each, address_of));
     }
-    if (!worth_saying || agreed == verdict.nodes->size()) return {};
+    if (!worth_saying) return {};
     return std::to_string(agreed) + " of " + std::to_string(verdict.nodes->size()) + " nodes agreed" + words;
 }
 
-/// Describes the verdict on a refresh. Empty after a success.
+/// Describes the verdict on a refresh. Empty after a success, for which a quorum of several nodes is enough.
 [[nodiscard]] inline std::string words_of_refresh(const Verdict& verdict, const AddressOf& address_of) {
-    return verdict.answer == Verdict::Answer::yes ? std::string{} : words_of(verdict, address_of);
+    const auto agrees = [](const Verdict& each) { return each.answer == Verdict::Answer::yes; };
+    const bool has_succeeded =
+        verdict.nodes == nullptr ? agrees(verdict)
+                                 : algo::count_if(*verdict.nodes, agrees) >= quorum_of(verdict.nodes->size());
+    return has_succeeded ? std::string{} : words_of(verdict, address_of);
 }
 
 /// Adds `cause` to the description of a failed refresh. Both may be empty.
