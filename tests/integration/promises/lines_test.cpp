@@ -49,8 +49,7 @@ TEST_P(Lines, have_one_entry_after_a_try_that_got_no_answer) {
         EXPECT_FALSE(locks->try_lock("k", {.ttl = 5min}, error));
     }
     for (int i = 0; i < 12; ++i) locks->start_waiter("k", {.wait_timeout = 5min});
-    // A waiter that comes after a timeout learns of the holder only when it next wakes.
-    ASSERT_TRUE(observer_.await(Kind::waiting, 12)) << repeat_if_stalled(50ms);
+    ASSERT_TRUE(observer_.await(Kind::waiting, 12));
     const std::size_t before = requests();
     ASSERT_TRUE(poll_until([&] { return requests() > before + 24; }, in_the_end));
     EXPECT_TRUE(poll_until([&] { return entries() == 1; }, in_the_end)) << entries();

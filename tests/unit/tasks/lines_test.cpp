@@ -404,6 +404,28 @@ TEST_F(Lines, looks_again_within_a_second_after_a_failure) {
     EXPECT_TRUE(first.ending().token);
 }
 
+TEST_F(Lines, lets_those_that_came_in_an_outage_report_their_wait_when_it_ends) {
+    take();
+    bench_.faults.cut_link();
+    for (int i = 0; i < 5; ++i) wait();
+    ASSERT_EQ(bench_.observer.count(Event::Kind::waiting), 0U);
+    bench_.faults.mend_link();
+    let_pass(2s);
+    EXPECT_TRUE(bench_.observer.await(Event::Kind::waiting, 5));
+    let_pass(2s);
+    EXPECT_EQ(bench_.observer.count(Event::Kind::waiting), 5U);
+}
+
+TEST_F(Lines, reports_no_wait_for_those_that_fit_into_a_shared_lock_after_an_outage) {
+    bench_.faults.cut_link();
+    for (int i = 0; i < 8; ++i) wait({.wait_timeout = 1h, .limit = 5});
+    bench_.faults.mend_link();
+    let_pass_until_over(waiting_.front(), 2s, 8);
+    EXPECT_TRUE(bench_.observer.await(Event::Kind::acquired, 5));
+    EXPECT_TRUE(bench_.observer.await(Event::Kind::waiting, 3));
+    EXPECT_EQ(bench_.observer.count(Event::Kind::waiting), 3U);
+}
+
 /// A connection on which the next claim hangs when the test says so, until its deadline.
 class HangingConnection {
   public:

@@ -58,6 +58,14 @@ class CallerOrder {
         return until;
     }
 
+    /// The oldest member that sleeps and has not reported its wait, or null. Null also while a member is absent: a crowd
+    /// in a slow observer would keep each other away for so long that they lose their order.
+    [[nodiscard]] LineMember* next_to_report() const {
+        return unreported_.empty() || !absent_.empty() ? nullptr : unreported_.begin()->second;
+    }
+    void add_unreported(LineMember& member) { unreported_.emplace(by_call(member), &member); }
+    void remove_unreported(const LineMember& member) noexcept { unreported_.erase(by_call(member)); }
+
     /// The member is not ready yet.
     void add(LineMember& member, bool goes_first) {
         KUNCI_ASSERT(!member.is_in_line());
@@ -71,6 +79,7 @@ class CallerOrder {
         ready_.erase(by_call(member));
         absent_.erase(by_call(member));
         passed_over_.erase(by_deadline(member));
+        remove_unreported(member);
         all_.erase(by_interval(member));
         KUNCI_ASSERT(check_invariants());
     }
@@ -155,6 +164,7 @@ class CallerOrder {
     std::map<SortKey<TimePoint>, LineMember*> ready_;        // by call
     std::map<SortKey<TimePoint>, LineMember*> absent_;       // by call
     std::map<SortKey<TimePoint>, LineMember*> passed_over_;  // by deadline
+    std::map<SortKey<TimePoint>, LineMember*> unreported_;   // by call; only members of `all_`
     Cancellations cancellations_;
     std::uint64_t last_number_ = 0;
     TimePoint latest_deadline_ = TimePoint::min();

@@ -40,7 +40,8 @@ struct LineMember {
     std::size_t results_heard = 0;
     TimePoint sleeps_until = TimePoint::min();  ///< `min()` while it is awake, or has been woken.
     bool notifies = false;                      ///< See `notifies_at_release`.
-    bool owes_result = false;                   ///< The line awaits the end of its step.
+    bool has_heard_refusal = false;  ///< It knows that the lock is taken, so it has reported its wait.
+    bool owes_result = false;        ///< The line awaits the end of its step.
 };
 
 }  // namespace kunci::detail::protocol
