@@ -28,8 +28,11 @@ void await_end_of(int pipe) {
     }
 }
 
-/// Returns whether a look-up that calls `meanwhile` has ended within `time`. It can be stopped, as in the background.
-bool look_up(kunci::Duration time, const std::function<void()>& meanwhile) {
+/// A look-up in the background can be stopped. That of a plain call has only its deadline.
+enum class Kind { background, plain };
+
+/// Returns whether a look-up that calls `meanwhile` has ended within `time`.
+bool look_up(Kind kind, kunci::Duration time, const std::function<void()>& meanwhile) {
     const kunci::detail::LoadedCodeKeeper keeper;  // as in a client
     redis::Resolver resolver{kunci::parse_redis_url("redis://redis.test"),
                              [meanwhile](const std::string& /*host*/, std::uint16_t port) {
@@ -38,12 +41,14 @@ bool look_up(kunci::Duration time, const std::function<void()>& meanwhile) {
                              }};
     const std::stop_source source;
     const std::stop_token stop = source.get_token();
-    return !resolver.resolve({kunci::SteadyClock::now() + time, &stop}).endpoints.empty();
+    return !resolver.resolve({kunci::SteadyClock::now() + time, kind == Kind::background ? &stop : nullptr})
+                .endpoints.empty();
 }
 
 /// Returns whether a name server that is slow, but answers in time, has left no thread behind.
 bool looks_up_slowly() {
-    return look_up(30s, [] { std::this_thread::sleep_for(100ms); }) &&
+    const auto pause = [] { std::this_thread::sleep_for(100ms); };
+    return look_up(Kind::background, 30s, pause) && look_up(Kind::plain, 30s, pause) &&
            kunci::detail::threads_behind_loader == 0;
 }
 
@@ -52,9 +57,14 @@ bool look_up_in_dlopen() {
     const char* pipe =
         std::getenv("KUNCI_TEST_PIPE");  // NOLINT(concurrency-mt-unsafe): the host has set it before
     if (pipe == nullptr) return looks_up_slowly();
-    const auto leave_one = [fd = std::stoi(pipe)] { return look_up(1ms, [fd] { await_end_of(fd); }); };
-    std::thread{leave_one}.join();  // it must not wait for the loader
-    return leave_one();
+    const auto leave_one = [fd = std::stoi(pipe)](Kind kind) {
+        return look_up(kind, 1ms, [fd] { await_end_of(fd); });
+    };
+    for (const Kind kind : {Kind::background, Kind::plain}) {
+        std::thread{leave_one, kind}.join();  // it must not wait for the loader
+        if (leave_one(kind)) return true;
+    }
+    return false;
 }
 
 const bool has_looked_up_in_dlopen = look_up_in_dlopen();
@@ -77,7 +87,11 @@ const LookUpInDlclose look_up_in_dlclose;
 extern "C" {
 
 [[gnu::visibility("default")]] bool leave_a_look_up(int pipe) {
-    return has_looked_up_in_dlopen && !look_up(1ms, [pipe] { await_end_of(pipe); });
+    return has_looked_up_in_dlopen && !look_up(Kind::plain, 1ms, [pipe] { await_end_of(pipe); });
+}
+
+[[gnu::visibility("default")]] bool leave_a_look_up_in_the_background(int pipe) {
+    return has_looked_up_in_dlopen && !look_up(Kind::background, 1ms, [pipe] { await_end_of(pipe); });
 }
 
 /// As when an observer destroys its client.

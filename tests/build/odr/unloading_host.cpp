@@ -59,8 +59,8 @@ const char* unload_after(const char* name) {
 }  // namespace
 
 int main() {  // NOLINT(bugprone-exception-escape): that fails the test
-    for (const char* name :
-         std::array<const char*, 3>{"leave_a_look_up", "leave_a_thread_that_has_detached_itself", nullptr}) {
+    for (const char* name : std::array<const char*, 4>{"leave_a_look_up", "leave_a_look_up_in_the_background",
+                                                       "leave_a_thread_that_has_detached_itself", nullptr}) {
         if (const char* failure = unload_after(name)) {
             std::printf("%s: %s\n", name != nullptr ? name : "constructor", failure);
             return 1;
