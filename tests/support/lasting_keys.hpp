@@ -26,4 +26,8 @@ namespace kunci::test {
     return keys;
 }
 
+[[nodiscard]] inline std::int64_t keys_on(const RedisServer& server) {
+    return std::ssize(lasting_keys(server));
+}
+
 }  // namespace kunci::test

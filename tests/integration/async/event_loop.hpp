@@ -270,10 +270,6 @@ class Loop {
     return error.code() == asio::error::operation_aborted;
 }
 
-[[nodiscard]] inline std::int64_t keys_on(const RedisServer& server) {
-    return std::ssize(lasting_keys(server));
-}
-
 /// Call it before a fork. Under a sanitizer, it waits until only so many threads are left, because a thread that
 /// connects may hold a mutex of the sanitizer's allocator. One that stays longer repeats the releases of a
 /// blocking client, and need only be asleep.

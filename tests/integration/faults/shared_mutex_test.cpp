@@ -2,6 +2,7 @@
 #include <kunci/distributed_mutex.hpp>
 
 #include "shared_bench.hpp"
+#include "support/lasting_keys.hpp"
 #include "support/notes_of_groups.hpp"
 #include "support/thrown_by.hpp"
 
@@ -153,8 +154,7 @@ TEST_F(SharedMutex, std_lock_copies_between_two_locks_in_both_directions) {
         threads.emplace_back(copy, "b", "a");
     }
     threads.clear();
-    EXPECT_TRUE(poll_until([&] { return server_.command({"DBSIZE"}).integer() == notes_of_groups(server_); },
-                           in_the_end));
+    EXPECT_TRUE(poll_until([&] { return keys_on(server_) == notes_of_groups(server_); }, in_the_end));
 }
 
 TEST_F(SharedMutex, std_lock_of_a_reader_and_a_writer_for_one_key_reports_the_deadlock) {
