@@ -99,6 +99,20 @@ TEST(FailureTest, blames_no_node_for_a_refresh_that_a_quorum_has_confirmed) {
               "1 of 3 nodes agreed; redis at b: OOM; c is down");
 }
 
+TEST(FailureTest, blames_a_node_that_was_too_busy_to_be_sent_the_refresh) {
+    LeaseScript s{{.nodes = 3, .ttl = 3s}};
+    s.acquire();
+    s.now += 2s;
+    NodeSet busy;
+    busy.add(1);
+    while (const auto request = s.lease.next_request(s.now, busy))
+        s.answer(*request, request->node == 0 ? LeaseScript::unreachable() : LeaseScript::integer(1));
+    s.lease.on_time(s.now + 1s);
+    EXPECT_EQ(words_of_refresh(s.lease.verdict(), letter_of),
+              "1 of 3 nodes agreed; redis at a: Connection refused; "
+              "redis at b: not asked, because earlier requests have no answer yet");
+}
+
 TEST(FailureTest, says_what_is_known_about_the_holder) {
     Verdict verdict = refused();
     EXPECT_EQ(failure_of_refusal("k", verdict, {1001us, true}, letter_of).what,

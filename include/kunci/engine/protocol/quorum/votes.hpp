@@ -229,13 +229,22 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
     return code;
 }
 
+/// The verdict on `node` for the last operation. An old yes does not count if its next request has stayed due, while
+/// another node has been sent one.
+[[nodiscard]] inline Verdict current_verdict(const LeaseNode& node, const LeaseNodes& nodes) {
+    if (node.exchange.in_flight() && !node.has_key_too_late)
+        return {.code = Errc::no_answer, .detail = words_of_open_request};
+    const auto has_passed_it = [&](const LeaseNode& other) { return node.is_due(other.exchange.sent_at()); };
+    if (node.exchange.said(Verdict::Answer::yes) && std::ranges::any_of(nodes, has_passed_it))
+        return {.code = Errc::no_answer, .detail = "not asked, because earlier requests have no answer yet"};
+    return node.exchange.verdict();
+}
+
 /// Combines the verdicts of several nodes into one that explains why an operation did not succeed.
 [[nodiscard]] inline Verdict common_verdict(const LeaseNodes& nodes, std::size_t quorum) {
     std::vector<Verdict> all;
     for (const LeaseNode& node : nodes) {
-        const bool is_open = node.exchange.in_flight() && !node.has_key_too_late;
-        all.push_back(is_open ? Verdict{.code = Errc::no_answer, .detail = words_of_open_request}
-                              : node.exchange.verdict());
+        all.push_back(current_verdict(node, nodes));
         all.back().node = all.size() - 1;
     }
     const auto refused = [](const Verdict& each) { return each.answer == Verdict::Answer::no; };
