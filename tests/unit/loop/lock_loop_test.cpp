@@ -324,6 +324,14 @@ TEST(LockLoop, stops_the_token_at_the_very_end_of_the_lease_if_the_server_hangs)
     EXPECT_EQ(bench.observer.count(Event::Kind::trouble), 0U);
 }
 
+TEST(LockLoop, explains_a_loss_that_no_refresh_has_caused) {
+    LoopBench bench;
+    const auto tenure = bench.lock("k", {.ttl = 3s, .auto_refresh = false});
+    bench.pass(tenure->remaining());
+    const std::string words = tenure->explain_loss().what();
+    EXPECT_TRUE(words.ends_with("its ttl has run out, and auto_refresh is off")) << words;
+}
+
 TEST(LockLoop, tells_the_truth_while_it_is_blocked_and_names_the_block_afterwards) {
     LoopBench bench;
     const auto tenure = bench.lock("k", {.ttl = 3s});

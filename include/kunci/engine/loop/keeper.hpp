@@ -90,9 +90,7 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
         return !locked->held(client_.clock.now()) && locked->was_lost();
     }
 
-    LeaseLost explain_loss() override {
-        return LeaseLost{protocol::words_of_loss(key(), find_cause_of_loss())};
-    }
+    LeaseLost explain_loss() override { return LeaseLost{describe_loss(find_cause_of_loss())}; }
 
     void set_loss_line(LossLine when) noexcept override {
         if (!client_.is_inherited()) choose_loss_line(when);

@@ -97,19 +97,25 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
         if (when == LossLine::at_once) log_loss();
     }
 
+    /// The message for a loss. `cause`: empty if no refresh explains it. REQUIRES: the mutex is not held.
+    [[nodiscard]] std::string describe_loss(std::string cause) const {
+        if (cause.empty()) {
+            const Locked locked = tenure();
+            cause =
+                locked->was_lost() ? protocol::plain_cause_of_loss(*locked) : protocol::words_of_missing_key;
+        }
+        return protocol::words_of_loss(key(), cause);
+    }
+
     /// Writes the line of a loss or of a failed release, if one is due. REQUIRES: the mutex is not held.
     void log_loss() noexcept try {
         Client& client = this->client();
         if (!client.log.is_on() || loss_line() != LossLine::at_once) return;
-        const bool was_lost = tenure()->was_lost();
-        const bool is_certain = was_lost || was_gone();
+        const bool is_certain = tenure()->was_lost() || was_gone();
         if ((!is_certain && bad_release_ == BadRelease::none) || has_loss_line_.exchange(true)) return;
         if (!is_certain)
             return client.log.write_loss(protocol::words_of_failed_release(key()), client.clock.now());
-        std::string cause = known_cause_of_loss();
-        if (cause.empty())
-            cause = was_lost ? protocol::plain_cause_of_loss(*tenure()) : protocol::words_of_missing_key;
-        client.log.write_loss(protocol::words_of_loss(key(), cause), client.clock.now());
+        client.log.write_loss(describe_loss(known_cause_of_loss()), client.clock.now());
     } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the line is missed
     }
 
