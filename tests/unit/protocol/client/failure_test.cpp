@@ -56,6 +56,13 @@ Thrown thrown_for(const Failure& failure) {
 TEST(FailureTest, names_the_address_unless_it_is_unknown_or_the_fault_has_named_it) {
     EXPECT_EQ(words_of(full(), letter_of), "redis at a: OOM");
     EXPECT_EQ(words_of(full(), [](std::size_t) { return std::string{}; }), "OOM");
+    EXPECT_EQ(words_of(down(), letter_of), "c is down");
+    const Verdict open{.code = Errc::no_answer, .detail = words_of_open_request, .node = 1};
+    EXPECT_EQ(words_of(open, letter_of), "redis at b: no answer yet");
+    EXPECT_TRUE(words_of(granted_too_late(), letter_of).starts_with("redis at a: it was granted too late"));
+}
+
+TEST(FailureTest, names_the_node_of_a_fault_once) {
     const auto words = [](const Verdict& verdict) {
         return words_of_one(verdict, [](std::size_t) { return std::string{"seed:6379/0"}; });
     };
@@ -63,9 +70,6 @@ TEST(FailureTest, names_the_address_unless_it_is_unknown_or_the_fault_has_named_
     EXPECT_EQ(words(fault("redis at master:7001: reset")), "redis at master:7001: reset");
     EXPECT_EQ(words(fault("seed:6379 is down")), "seed:6379 is down");
     EXPECT_EQ(words(fault("the connection threw: oops")), "redis at seed:6379/0: the connection threw: oops");
-    EXPECT_EQ(words({.code = Errc::no_answer, .detail = words_of_open_request}),
-              "redis at seed:6379/0: no answer yet");
-    EXPECT_TRUE(words(granted_too_late()).starts_with("redis at seed:6379/0: it was granted too late"));
 }
 
 TEST(FailureTest, names_the_node_of_a_fault_only_among_several) {
