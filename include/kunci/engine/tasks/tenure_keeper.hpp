@@ -97,16 +97,6 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
         if (when == LossLine::at_once) log_loss();
     }
 
-    /// The message for a loss. `cause`: empty if no refresh explains it. REQUIRES: the mutex is not held.
-    [[nodiscard]] std::string describe_loss(std::string cause) const {
-        if (cause.empty()) {
-            const Locked locked = tenure();
-            cause =
-                locked->was_lost() ? protocol::plain_cause_of_loss(*locked) : protocol::words_of_missing_key;
-        }
-        return protocol::words_of_loss(key(), cause);
-    }
-
     /// Writes the line of a loss or of a failed release, if one is due. REQUIRES: the mutex is not held.
     void log_loss() noexcept try {
         Client& client = this->client();
@@ -179,6 +169,14 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
 
     /// Whether a release has not found the key.
     [[nodiscard]] bool was_gone() const noexcept { return bad_release_ == BadRelease::found_no_key; }
+
+    /// The message for a loss. It takes the mutex only if `cause` is empty, which means that no refresh explains it.
+    [[nodiscard]] std::string describe_loss(std::string_view cause) const {
+        if (!cause.empty()) return protocol::words_of_loss(key(), cause);
+        const Locked locked = tenure();
+        return protocol::words_of_loss(key(), locked->was_lost() ? protocol::plain_cause_of_loss(*locked)
+                                                                 : protocol::words_of_missing_key);
+    }
 
     /// Says why the last refresh of a lost tenure has failed. Empty if it has not.
     [[nodiscard]] std::string describe_last_refresh(const Locked& locked) const {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/acquire/wait/caller.hpp>
@@ -114,10 +115,10 @@ struct Result {
     return (words.empty() ? "" : without_full_stop(words) + "; ") + "likely cause: " + cause;
 }
 
-/// The message of a `LeaseLost` for work that has outlasted its lock. `cause` may be empty.
-[[nodiscard]] inline std::string words_of_loss(std::string_view key, const std::string& cause) {
-    return "kunci: lost " + detail::printable(key) + " before the work was done" +
-           (cause.empty() ? "" : ": " + cause);
+/// The message of a `LeaseLost` for work that has outlasted its lock.
+[[nodiscard]] inline std::string words_of_loss(std::string_view key, std::string_view cause) {
+    KUNCI_ASSERT(!cause.empty());
+    return "kunci: lost " + detail::printable(key) + " before the work was done: " + std::string{cause};
 }
 
 /// The cause of a loss in a forked child.
