@@ -30,7 +30,7 @@ namespace kunci::detail {
 /// Each run begins by writing the record: a lock that lasts for the period, and that nobody releases. So the server's
 /// expiry is the timer. If the record is gone before its time, Redis has lost it, and it is written again. A break of
 /// the record leaves a *request* for a run, so that it is not taken for a loss. So does a process that takes its record
-/// back. The request is a key of its own, so that a process which only looks for the record runs the job too.
+/// back. The request is a key of its own.
 class JobRecord {
   public:
     static constexpr Duration shortest_period = std::chrono::milliseconds{10};

@@ -39,8 +39,9 @@ TEST_P(Formats, a_long_notice_is_a_token_with_a_label_and_runs_to_its_end) {
 TEST_P(Formats, the_default_notice_of_one_is_not_cut_short_by_a_break_of_the_other) {
     ASSERT_TRUE(other_.locks("k"));
     EXPECT_EQ(one_.ask("break k tenure=" + one_.ask("tenure k")), "true");
+    EXPECT_TRUE(matches(redis({"GET", "lock:k"}), "[0-9a-f]{32}/being broken"));
     const auto notice = ms_left("lock:k");
-    EXPECT_GE(notice, 1500);
+    EXPECT_EQ(notice, 12'000);
     EXPECT_EQ(other_.ask("unlock k"), "false");
     static_cast<void>(other_.ask("break k tenure=" + other_.ask("tenure k")));
     EXPECT_GE(ms_left("lock:k"), notice);

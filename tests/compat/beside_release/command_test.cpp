@@ -60,16 +60,32 @@ TEST_P(Formats, the_last_run_is_a_record) {
     EXPECT_EQ(job.at("once_per").at(0).at("exit_code"), 5);
 }
 
-TEST(TimeSlots, of_the_release_are_no_locks_for_the_tree) {
+TEST_P(Formats, the_command_shows_the_next_run_of_a_periodic_job_and_a_request) {
+    const auto next_run = [&] {
+        const nlohmann::json status = status_by(GetParam().other, urls_);
+        EXPECT_EQ(status.at("locks").size(), 0U);
+        return nlohmann::json(status.at("run_every_jobs").at(0).at("run_every"));
+    };
+    EXPECT_EQ(one_.ask("job k period=3600"), "ran");
+    EXPECT_EQ(next_run().at("holder"), "web-1");
+    EXPECT_EQ(next_run().at("requested"), false);
+    EXPECT_EQ(start_kunci(GetParam().one, urls_, {"break", "k@kunci-next-run", "--yes"}).exit_code(), 0);
+    EXPECT_EQ(next_run().at("requested"), true);
+}
+
+// 1.0.0 wrote one beside the record of each run: in UTC for periods of up to an hour, and else in local time.
+TEST(TimeSlots, that_an_older_release_has_stored_are_no_locks) {
     const RedisServer server;
-    EXPECT_EQ(fire(Version::release, server.url(), 0), 0);
-    const std::string slot = server.cli({"KEYS", "lock:k@*T*:00:00Z"}).substr(0, 27);
+    const std::string mark = "see-last-run/0123456789abcdef0123456789abcdef";
+    const Arguments slots{"lock:k@2027-01-05T09:00:00Z", "lock:k@2027-01-05T00:00:00"};
+    for (const std::string& slot : slots) server.command({"SET", slot, mark, "EX", "90000"});
+    EXPECT_EQ(fire(Version::tree, server.url(), 0), 0);
     EXPECT_EQ(status_by(Version::tree, server.url()).at("locks").size(), 0U);
     EXPECT_EQ(Party(Version::tree, server.url(), "web-1").ask("list k"), "end");
     EXPECT_EQ(
         start_kunci(Version::tree, server.url(), {"break", "--all", "--notice", "0", "--yes"}).exit_code(),
         0);
-    EXPECT_TRUE(matches(server.cli({"GET", slot}), R"(see-last-run/\w+)"));
+    for (const std::string& slot : slots) EXPECT_EQ(server.cli({"GET", slot}), mark);
 }
 
 TEST_P(Formats, the_history_has_the_durations_the_holder_and_what_it_has_left_over) {

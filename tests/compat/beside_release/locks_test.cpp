@@ -107,5 +107,19 @@ TEST_P(Formats, a_periodic_job_leaves_a_record_for_its_period) {
     EXPECT_TRUE(matches(redis({"GET", record}), "[0-9a-f]{32}/web-2"));
 }
 
+TEST_P(Formats, a_break_of_the_record_requests_a_run_which_removes_the_request) {
+    const std::string record = "k@kunci-next-run";
+    const std::string request = "lock:k@kunci-run-now";
+    EXPECT_EQ(one_.ask("job k period=3600"), "ran");
+    EXPECT_EQ(one_.ask("break " + record + " tenure=" + one_.ask("tenure " + record)), "true");
+    EXPECT_EQ(redis({"KEYS", "*"}), request);
+    EXPECT_EQ(redis({"GET", request}), "00000000000000000000000000000002/run requested");
+    EXPECT_GT(ms_left(request), hour_ms / 2);  // as long as an instance may remember the record
+    EXPECT_EQ(other_.ask("list k"), "end");
+
+    EXPECT_EQ(other_.ask("job k period=3600"), "ran");
+    EXPECT_EQ(redis({"KEYS", "*"}), "lock:" + record);
+}
+
 }  // namespace
 }  // namespace kunci::test

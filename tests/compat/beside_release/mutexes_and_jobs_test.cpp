@@ -1,4 +1,3 @@
-#include <kunci/admin.hpp>
 #include <kunci/recursive_mutex.hpp>
 #include <kunci/run_every.hpp>
 
@@ -78,14 +77,6 @@ TEST_F(BesideTheLastRelease, a_periodic_job_does_not_overlap_its_holder_of_the_s
     instance.get();
     EXPECT_EQ(entries_, 1U);
     EXPECT_TRUE(old_.locks("job"));
-}
-
-TEST_F(BesideTheLastRelease, its_periodic_job_runs_after_a_break_of_the_record) {
-    static_cast<void>(locks_.acquire("job@kunci-next-run", {.ttl = 1h}));
-    ASSERT_TRUE(LockAdmin(server_.url(), unhurried).break_lock("job@kunci-next-run"));
-    EXPECT_EQ(server_.cli({"GET", "lock:job@kunci-run-now"}),
-              "00000000000000000000000000000002/run requested");
-    EXPECT_EQ(old_.ask("job job"), "ran");
 }
 
 }  // namespace

@@ -86,7 +86,7 @@ class Party {
         if (verb == "release") return text_of(locks_->release(token_in(request)));
         if (verb == "holders") return text_of(locks_->holders(key));
         if (verb == "store") return store(request);
-        if (verb == "job") return run_job(key);
+        if (verb == "job") return run_job(request);
         if (verb == "tenure") return admin_.status(key).tenure;
         if (verb == "break") return break_lock(request);
         if (verb == "list") return list(request);
@@ -129,9 +129,12 @@ class Party {
         return store.get(request.key, fencing).value_or("nothing");
     }
 
-    std::string run_job(const std::string& key) {
+    std::string run_job(const Request& request) {
+        std::chrono::milliseconds period = 100ms;
+        if (request.has("period")) period = request.seconds("period");
         std::stop_source stop;
-        run_every(*locks_, key, 100ms, {.ttl = 1h, .cancel = stop.get_token()}, [&] { stop.request_stop(); });
+        run_every(*locks_, request.key, period, {.ttl = 1h, .cancel = stop.get_token()},
+                  [&] { stop.request_stop(); });
         return "ran";
     }
 

@@ -26,9 +26,10 @@ class Party : public ChildProcess {
     ///     refresh KEY token=, release ...    true or false; a refresh is for two hours
     ///     holders KEY                        "limit=3 reserved=0 kept=0 [LABEL]..."
     ///     store KEY fencing= [value=]        the value in a `FencedStore`, after any write
-    ///     job KEY                            ran, after one turn of `run_every` with a period of 100 ms
+    ///     job KEY [period=]                  ran, after one run of `run_every`; the usual period is 100 ms
     ///     tenure KEY                         `LockStatus::tenure`
-    ///     break KEY tenure= [long_notice]    true or false; it does not wait for the end of the notice
+    ///     break KEY tenure= [short_notice] [long_notice]
+    ///                                        true or false; it does not wait for the end of the notice
     ///     list PREFIX [cursor=]              the next cursor or "end", and the names of a short page
     ///     errc NUMBER, event NUMBER          its name, and the group of an error
     std::string ask(const std::string& request) {

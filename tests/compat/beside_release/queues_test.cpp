@@ -40,8 +40,9 @@ TEST_P(Formats, a_release_reserves_the_lock_for_a_waiter_and_tells_it) {
     }
 }
 
-TEST_P(Formats, a_claim_ahead_is_granted_by_the_tree_and_gets_a_reservation_from_the_release) {
-    Party hot{Version::tree, urls_, "web-3"};
+TEST_P(Formats, a_claim_ahead_is_granted_by_the_other) {
+    Party hot{GetParam().other, urls_, "web-3"};
+    Party last{GetParam().one, urls_, "web-4"};
     std::string waiter;
     const auto entry = [&] { return redis({"HGET", "waiters-alive:{lock:k}", waiter}); };
     // It claims ahead once a turn has come quickly. The pause keeps its next poll from ending that claim.
@@ -60,28 +61,29 @@ TEST_P(Formats, a_claim_ahead_is_granted_by_the_tree_and_gets_a_reservation_from
     const std::string claim = redis({"GET", "lock:k{lock:k}@kunci-claim"});
     ASSERT_TRUE(matches(claim, waiter + " 3600000 [0-9a-f]{32} [0-9a-f]{32}/web-3"));
     EXPECT_EQ(ms_left("lock:k{lock:k}@kunci-claim"), 50);
+    EXPECT_EQ(one_.ask("list k"), "end k");
     const std::string receipt = claim.substr(claim.rfind(' ') - 32, 32);
     const std::string token = claim.substr(claim.rfind(' ') + 1);
-    queue_up(other_, "k", 1);
+    queue_up(last, "k", 1);
     EXPECT_TRUE(matches(entry(), R"(\d{16} \d+ claims)"));
 
     RawClient listener = servers_.front().control();
     listener.command({"SUBSCRIBE", "kunci:" + waiter.substr(0, 16)});
     const auto message = [&] { return listener.read_reply().elements().at(2).text(); };
     EXPECT_EQ(one_.ask("unlock k"), "true");
-    const bool grants = GetParam().one == Version::tree;
-    if (grants) {
-        EXPECT_EQ(message(), "");
-        EXPECT_EQ(ms_left("lock:k"), hour_ms) << "what a frozen waiter of a hot lock costs the others";
-    }
-    EXPECT_EQ(message(), (grants ? receipt : "turn") + ' ' + waiter + " lock:k");
-    EXPECT_EQ(redis({"GET", "lock:k"}), grants ? token : waiter);
+    EXPECT_EQ(message(), "");
+    EXPECT_EQ(ms_left("lock:k"), hour_ms) << "what a frozen waiter of a hot lock costs the others";
+    EXPECT_EQ(message(), receipt + ' ' + waiter + " lock:k");
+    EXPECT_EQ(redis({"GET", "lock:k"}), token);
+    const auto plan = [&] { return redis({"HGET", "waiters-alive:{lock:k}", "gap"}); };
+    EXPECT_TRUE(matches(plan(), R"(due \d{16}( noted)? granted)"));
 
     hot.resume();
     EXPECT_EQ(hot.answer(), token);
     EXPECT_EQ(one_.ask("lock k"), "refused");
     EXPECT_EQ(hot.ask("unlock k"), "true");
-    EXPECT_TRUE(other_.is_granted());
+    EXPECT_TRUE(last.is_granted());
+    EXPECT_TRUE(matches(plan(), R"(due \d{16}( noted)?)")) << "that turn was no grant";
 }
 
 TEST_P(Sharing, waiters_stand_in_one_queue_and_are_served_in_order) {
@@ -95,6 +97,7 @@ TEST_P(Sharing, waiters_stand_in_one_queue_and_are_served_in_order) {
     EXPECT_TRUE(last.is_granted());
 }
 
+// 2.0.0 adds the word `noted` to a plan, and neither version needs it.
 TEST_P(Formats, a_gap_that_one_has_planned_is_opened_by_the_other) {
     const auto field = [&](const char* name) { return redis({"HGET", "waiters-alive:{lock:k}", name}); };
     Party last{GetParam().one, urls_, "web-3"};
@@ -107,14 +110,14 @@ TEST_P(Formats, a_gap_that_one_has_planned_is_opened_by_the_other) {
     ASSERT_TRUE(other_.is_granted());
     EXPECT_EQ(listener.read_reply().elements().at(2).text(), "first " + second + " lock:k");
     EXPECT_EQ(field("teller"), first);
-    EXPECT_TRUE(matches(field("gap"), R"(due 1800000000\d{6} noted)"));
+    EXPECT_TRUE(matches(field("gap"), R"(due 1800000000\d{6}( noted)?)"));
 
     clock_.step(970ms);
     EXPECT_EQ(other_.ask("unlock k"), "true");
     EXPECT_EQ(listener.read_reply().elements().at(2).text(), "gap " + second + " lock:k");
-    EXPECT_EQ(field("gap"), "open 1800000001027000 noted");
+    EXPECT_TRUE(matches(field("gap"), "open 1800000001027000( noted)?"));
     ASSERT_TRUE(other_.locks("k"));
-    EXPECT_TRUE(poll_until([&] { return field("gap") == "used 1800000001027000 noted"; }, longest_wait));
+    EXPECT_TRUE(poll_until([&] { return field("gap").starts_with("used 1800000001027000"); }, longest_wait));
 
     clock_.step(57ms);
     EXPECT_EQ(other_.ask("unlock k"), "true");

@@ -6,15 +6,6 @@ if(KUNCI_EXAMPLES_OF_RELEASE)
     if(NOT TARGET kunci_release)
         message(FATAL_ERROR "kunci: the examples of the last release need g++, and a clone with the whole history")
     endif()
-    # These four test a guard without a name, and take the step of upgrading.md. All others are unchanged.
-    foreach(example deployment/managed_redis deployment/own_connection hot_locks/stripes testing/blocking_code)
-        set(path "${KUNCI_RELEASE_DIR}/examples/${example}.cpp")
-        file(READ "${path}" text)
-        string(REPLACE ").has_value()" ").was_free()" upgraded "${text}")
-        if(NOT upgraded STREQUAL text)
-            file(WRITE "${path}" "${upgraded}")
-        endif()
-    endforeach()
     add_subdirectory("${KUNCI_RELEASE_DIR}/examples" examples)
     # Their own list has no test for these two. hello takes no URL, so it is only compiled.
     kunci_suite_needs(example kunci_example_hello)
@@ -30,6 +21,5 @@ elseif(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT CMAKE_CROSSCOMPILING)  # no 
                 "-DCMAKE_CXX_COMPILER=${CMAKE_CXX_COMPILER}" "-DCMAKE_INCLUDE_PATH=${CMAKE_INCLUDE_PATH}"
                 "-DCMAKE_COMPILE_WARNING_AS_ERROR=${CMAKE_COMPILE_WARNING_AS_ERROR}" "-DKUNCI_GRPC_EXAMPLE=${KUNCI_GRPC_EXAMPLE}"
             --test-command "${CMAKE_CTEST_COMMAND}" -R "^example\\." --output-on-failure --no-tests=error)
-    set_tests_properties(released_examples.compile_and_run PROPERTIES RUN_SERIAL ON TIMEOUT 3600  # it uses all cores
-        ENVIRONMENT_MODIFICATION KUNCI_TEST_HIDDEN_LOSSES=set:0)
+    set_tests_properties(released_examples.compile_and_run PROPERTIES RUN_SERIAL ON TIMEOUT 3600)  # it uses all cores
 endif()

@@ -242,7 +242,7 @@ TEST_F(SharedScripts, leave_the_gaps_between_writers_alone) {
     const std::string second = token_of('b', 1, "");
     ASSERT_TRUE(set_nx());
     ASSERT_FALSE(has_turn(second));
-    bench_.command({"hset", alive_key, "gap", "due " + std::to_string(bench_.now() * 1000) + " noted"});
+    bench_.command({"hset", alive_key, "gap", "due " + std::to_string(bench_.now() * 1000)});
     ASSERT_NE(claim(reader(1)), granted);
     ASSERT_EQ(hand_over(), 2);
     EXPECT_EQ(told("gap"), 1);

@@ -426,16 +426,16 @@ TEST_CASE("waiters keep their order when the server's clock jumps") {
 }
 
 TEST_CASE("a holder that knows nothing of the queue delays the waiters no more than polling would") {
-    const bool is_older_kunci = GENERATE(false, true);
+    const bool releases_by_script = GENERATE(false, true);
     for (Duration end = 1s; end < 1050ms; end += 7ms) {
         Stage stage;
         SimulatedServer& server = stage.world.server(0);
         server.command({"SCRIPT", "LOAD", kunci::detail::scripts::claim.text});
         server.command({"SET", "lock:k", "foreign"});
         stage.world.at(end, [&] {
-            if (is_older_kunci)
+            if (releases_by_script)
                 server.command({"EVAL", kunci::detail::scripts::release.text, "1", "lock:k", "foreign"});
-            if (!is_older_kunci) server.command({"DEL", "lock:k"});
+            if (!releases_by_script) server.command({"DEL", "lock:k"});
         });
         for (std::size_t i = 1; i < 4; ++i)
             stage.visit(4 - i, static_cast<int>(i) * 100ms, 10ms, waits(50ms));

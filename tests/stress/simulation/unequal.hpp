@@ -42,7 +42,7 @@ class Unequal : Workload {
   private:
     enum class Way {
         set_nx,            // every 50 ms by plain commands, as another library
-        older_release,     // it polls, and its release sends no message
+        polls,             // without hand-off, so its release sends no message
         barges,            // the same, and it asks again right after its release
         cannot_subscribe,  // it polls for its turn
         short_waits,       // in a loop
@@ -69,9 +69,8 @@ class Unequal : Workload {
     }
 
     void set_up_guest() {
-        if ((way_ == Way::set_nx || way_ == Way::barges) && world().servers > 1) way_ = Way::older_release;
-        if (way_ == Way::older_release || way_ == Way::barges)
-            simulation_.set_options(guest, {.hand_off = false});
+        if ((way_ == Way::set_nx || way_ == Way::barges) && world().servers > 1) way_ = Way::polls;
+        if (way_ == Way::polls || way_ == Way::barges) simulation_.set_options(guest, {.hand_off = false});
         for (std::size_t i = 0; i < world().servers; ++i) {
             if (way_ == Way::cannot_subscribe) simulation_.refuse_subscriptions(guest, i);
             if (way_ == Way::slow_link) simulation_.delay(guest, i, slow_trip);

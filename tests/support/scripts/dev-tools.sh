@@ -56,7 +56,6 @@ missing_check_tools() { # of the checks of scripts, pages and packages
     has_command luacheck || echo lua-check
     has_command mandoc || echo mandoc
     has_command git || echo git
-    has_header CLI/CLI.hpp || echo libcli11-dev # for the command of the last release
     has_command ld.lld || echo lld # GNU ld and gold come with the compiler
     /usr/bin/python3 -c 'import flake8' 2>/dev/null || echo flake8
     /usr/bin/python3 -c 'import mypy' 2>/dev/null || echo mypy

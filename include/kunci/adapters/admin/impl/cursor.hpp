@@ -24,8 +24,8 @@ namespace kunci::detail::admin {
 /// Where a list of locks goes on. As a text it needs no escapes in a URL, and any process can read it. Value type.
 ///
 /// The text is five numbers and the server's cursor, with dashes between them. Six more numbers follow, each behind a
-/// point. The first two are 0; they keep the others where 1.0.0 reads them. A seventh is `searched`, unless those are
-/// the servers before `server`.
+/// point. The first two are 0; they keep the others where 2.0.0 reads them. A seventh is `searched`,
+/// unless those are the servers before `server`.
 struct Cursor {
     std::size_t server = 0;     ///< Of a Redlock.
     std::uint64_t skipped = 0;  ///< A bit for each server that has failed.

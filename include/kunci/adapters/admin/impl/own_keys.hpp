@@ -16,7 +16,8 @@ namespace kunci::detail::admin {
 inline constexpr std::string_view history_prefix = "history:";
 inline constexpr std::string_view last_runs_suffix = "@last-run";
 
-/// The value of a time slot begins with this. 1.0.0 writes such a key for each run of `kunci run --once-per`.
+/// The value of a time slot begins with this. 1.0.0 wrote such a key for each run of `kunci run --once-per`.
+/// It lasts for the job's period and a day, so a server may still have it.
 inline constexpr std::string_view time_slot_mark = "see-last-run/";
 
 /// The longest notice period for which a broken lock has the value `released`. Each version takes a `released` that has
