@@ -54,8 +54,7 @@ endif()
 if(NOT KUNCI_SANITIZE OR CMAKE_CXX_COMPILER_ID MATCHES "Clang")
     target_compile_options(kunci_dev_settings INTERFACE
         -Wall -Wextra -Wpedantic -Wconversion -Wshadow
-        # clang reports that libstdc++ 12 calls its own deprecated functions.
-        $<$<CXX_COMPILER_ID:Clang>:-Wreserved-identifier -Wno-deprecated-declarations>)
+        $<$<CXX_COMPILER_ID:Clang>:-Wreserved-identifier>)
 endif()
 target_compile_options(kunci_dev_settings INTERFACE ${kunci_sanitizers})
 target_link_options(kunci_dev_settings INTERFACE ${kunci_sanitizers})
@@ -112,11 +111,10 @@ if(KUNCI_BUILD_TESTS)
     endif()
 endif()
 
-# kunci_add_program(<target> <standard> [HEADER_ONLY] <source>...): a program that has kunci as a user has it, so without
-# assertions: an example or a benchmark, say. It links kunci::compiled unless HEADER_ONLY. The standard is 20 for what
-# users copy, and for what is also built with the last release. Otherwise it is 23.
-function(kunci_add_program target standard)
-    cmake_parse_arguments(PARSE_ARGV 2 arg "HEADER_ONLY" "" "")
+# kunci_add_program(<target> [HEADER_ONLY] <source>...): a program that has kunci as a user has it, so without
+# assertions: an example or a benchmark, say. It links kunci::compiled unless HEADER_ONLY.
+function(kunci_add_program target)
+    cmake_parse_arguments(PARSE_ARGV 1 arg "HEADER_ONLY" "" "")
     add_executable(${target} ${arg_UNPARSED_ARGUMENTS})
     target_link_libraries(${target} PRIVATE kunci::kunci kunci_dev_settings)
     if(NOT arg_HEADER_ONLY)
@@ -125,14 +123,13 @@ function(kunci_add_program target standard)
     if(TARGET kunci::hiredis)
         target_link_libraries(${target} PRIVATE kunci::hiredis)
     endif()
-    set_target_properties(${target} PROPERTIES
-        CXX_STANDARD ${standard} CXX_STANDARD_REQUIRED ON CXX_EXTENSIONS OFF)
+    set_target_properties(${target} PROPERTIES CXX_EXTENSIONS OFF)
 endfunction()
 
-# kunci_add_test_program(<target> [HEADER_ONLY] <source>...): the same in C++23, but with assertions.
+# kunci_add_test_program(<target> [HEADER_ONLY] <source>...): the same, but with assertions.
 function(kunci_add_test_program target)
     cmake_parse_arguments(PARSE_ARGV 1 arg "HEADER_ONLY" "" "")
-    kunci_add_program(${target} 23 HEADER_ONLY ${arg_UNPARSED_ARGUMENTS})
+    kunci_add_program(${target} HEADER_ONLY ${arg_UNPARSED_ARGUMENTS})
     target_compile_definitions(${target} PRIVATE KUNCI_ASSERTIONS)
     if(NOT arg_HEADER_ONLY)
         target_link_libraries(${target} PRIVATE kunci_compiled_with_assertions)

@@ -51,7 +51,7 @@ elseif(KUNCI_HAS_HIREDIS)
     kunci_cpack_default(DEBIAN_LIBRARY_PACKAGE_DEPENDS "libhiredis-dev (>= 0.14)")
 endif()
 kunci_cpack_default(DEBIAN_LIBRARY_DESCRIPTION [[
-distributed locks on Redis for C++20 (header-only library)
+distributed locks on Redis for C++23 (header-only library)
 kunci is for work that processes on several machines must not do at once.
 It keeps a lock alive while its guard lives, and tells in time when the lock
 is lost.
@@ -68,7 +68,7 @@ if(TARGET kunci_prebuilt AND KUNCI_HAS_HIREDIS)
         "libhiredis-dev (>= ${kunci_hiredis_version}), libhiredis-dev (<< ${kunci_next_hiredis_version})")
 endif()
 kunci_cpack_default(DEBIAN_PREBUILT_DESCRIPTION [[
-distributed locks on Redis for C++20 (static library)
+distributed locks on Redis for C++23 (static library)
 kunci is header-only, and its engine is slow to compile. A program that links
 this library does not compile the engine.
 

@@ -28,7 +28,7 @@ add_test(NAME static.headers_compile_alone
     COMMAND "${CMAKE_COMMAND}" --build "${PROJECT_BINARY_DIR}" --target kunci_headers_alone)
 set_tests_properties(static.headers_compile_alone PROPERTIES LABELS static TIMEOUT ${KUNCI_HANG_LIMIT} COST 2000)
 
-# The whole library in two units, one as C++20 with assertions and after hostile macros, the other as C++23.
+# The whole library in two units, one as C++23 with assertions and after hostile macros, the other as C++26.
 set(outside "")
 foreach(header IN LISTS KUNCI_CORE_HEADERS KUNCI_HIREDIS_HEADERS)
     file(STRINGS "${PROJECT_SOURCE_DIR}/${header}" includes REGEX "^#include <")
@@ -45,9 +45,9 @@ file(CONFIGURE OUTPUT "${CMAKE_CURRENT_BINARY_DIR}/odr/outside_headers.hpp" CONT
 
 add_library(kunci_odr_first OBJECT build/odr/first.cpp)
 add_executable(kunci_odr build/odr/second.cpp $<TARGET_OBJECTS:kunci_odr_first>)
-set_target_properties(kunci_odr_first PROPERTIES CXX_STANDARD 20 CXX_EXTENSIONS ON)  # defines unix and linux
+set_target_properties(kunci_odr_first PROPERTIES CXX_EXTENSIONS ON)  # defines unix and linux
 target_compile_definitions(kunci_odr_first PRIVATE KUNCI_ASSERTIONS)
-set_target_properties(kunci_odr PROPERTIES CXX_STANDARD 23 CXX_EXTENSIONS OFF)
+set_target_properties(kunci_odr PROPERTIES CXX_STANDARD 26 CXX_EXTENSIONS OFF)
 add_executable(kunci_core_alone build/odr/core_alone.cpp)
 foreach(target kunci_odr_first kunci_odr kunci_core_alone)
     target_link_libraries(${target} PRIVATE kunci::kunci kunci_dev_settings)
@@ -65,7 +65,7 @@ kunci_add_test(static.core_brings_no_third_party LABEL static COMMAND kunci_core
 add_library(kunci_plugin MODULE build/odr/plugin.cpp)
 target_link_libraries(kunci_plugin PRIVATE kunci::kunci kunci_dev_settings)
 set_target_properties(kunci_plugin PROPERTIES CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
-kunci_add_program(kunci_plugin_host 23 build/odr/plugin_host.cpp)
+kunci_add_program(kunci_plugin_host build/odr/plugin_host.cpp)
 kunci_needs(kunci_plugin_host KUNCI_PLUGIN kunci_plugin)
 target_link_libraries(kunci_plugin_host PRIVATE ${CMAKE_DL_LIBS})
 kunci_add_test(static.a_plugin_understands_errors LABEL static COMMAND kunci_plugin_host)
@@ -75,7 +75,7 @@ add_library(kunci_unloaded_plugin MODULE build/odr/unloaded_plugin.cpp)
 target_link_libraries(kunci_unloaded_plugin PRIVATE kunci::kunci kunci_dev_settings)
 target_link_options(kunci_unloaded_plugin PRIVATE
     "LINKER:--version-script=${CMAKE_CURRENT_SOURCE_DIR}/build/odr/unloaded_plugin.map")
-kunci_add_program(kunci_unloading_host 23 build/odr/unloading_host.cpp)
+kunci_add_program(kunci_unloading_host build/odr/unloading_host.cpp)
 kunci_needs(kunci_unloading_host KUNCI_PLUGIN kunci_unloaded_plugin)
 target_link_libraries(kunci_unloading_host PRIVATE ${CMAKE_DL_LIBS})
 kunci_add_test(static.a_plugin_is_unloaded_after_its_threads LABEL static COMMAND kunci_unloading_host)
@@ -83,7 +83,7 @@ kunci_add_test(static.a_plugin_is_unloaded_after_its_threads LABEL static COMMAN
 add_library(kunci_nesting_library SHARED build/odr/nesting_library.cpp)
 target_link_libraries(kunci_nesting_library PRIVATE kunci::kunci kunci_dev_settings)
 set_target_properties(kunci_nesting_library PROPERTIES CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
-kunci_add_program(kunci_nesting_host 23 build/odr/nesting_host.cpp)
+kunci_add_program(kunci_nesting_host build/odr/nesting_host.cpp)
 target_link_libraries(kunci_nesting_host PRIVATE kunci_nesting_library)
 kunci_add_test(static.a_shared_library_nests_a_recursive_mutex LABEL static COMMAND kunci_nesting_host)
 
@@ -94,7 +94,7 @@ file(GLOB compile_fail_tests CONFIGURE_DEPENDS RELATIVE "${CMAKE_CURRENT_SOURCE_
 list(REMOVE_ITEM compile_fail_tests usual_mistakes.cpp misleading_tests.cpp)  # each has a script of its own, below
 foreach(file IN LISTS compile_fail_tests)
     cmake_path(GET file STEM name)
-    set(compile "${CMAKE_CXX_COMPILER};-std=c++20;-I${PROJECT_SOURCE_DIR}/include;-Wall;-Wextra;-Werror=unused-result")
+    set(compile "${CMAKE_CXX_COMPILER};-std=c++23;-I${PROJECT_SOURCE_DIR}/include;-Wall;-Wextra;-Werror=unused-result")
     kunci_add_test(compile_fail.${name} LABEL compile_fail COMMAND "${CMAKE_COMMAND}"
         "-DCOMPILE=${compile}" -DSOURCE=${CMAKE_CURRENT_SOURCE_DIR}/build/compile_fail/${file}
         -P "${PROJECT_SOURCE_DIR}/tests/build/compile_fail/check.cmake")
@@ -105,7 +105,7 @@ kunci_add_test(compile_fail.one_error LABEL compile_fail
 
 # What compilers get wrong about coroutines. compilers/run tries more of them.
 set(compilers "${CMAKE_CURRENT_SOURCE_DIR}/build/compilers")
-set(compile "${CMAKE_CXX_COMPILER}" -std=c++20 -DKUNCI_COMPILED "-I${PROJECT_SOURCE_DIR}/include")
+set(compile "${CMAKE_CXX_COMPILER}" -std=c++23 -DKUNCI_COMPILED "-I${PROJECT_SOURCE_DIR}/include")
 if(NOT KUNCI_ASIO_INCLUDE_DIR IN_LIST CMAKE_CXX_IMPLICIT_INCLUDE_DIRECTORIES)
     list(APPEND compile -isystem "${KUNCI_ASIO_INCLUDE_DIR}")
 endif()

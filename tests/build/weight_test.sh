@@ -18,7 +18,7 @@ fail() {
 }
 
 compile() { # NAME OPTION...: makes NAME.o, and lists its headers in NAME.d
-    "${launcher[@]}" "$compiler" -std=c++20 -O0 -Iinclude -MD -c -o "$1.o" "${@:2}"
+    "${launcher[@]}" "$compiler" -std=c++23 -O0 -Iinclude -MD -c -o "$1.o" "${@:2}"
 }
 
 is_light() { # NAME
@@ -64,7 +64,7 @@ if said=$(compile forgotten engine.cpp -Wfatal-errors 2>&1); then fail 'src.hpp 
 most_functions=17500
 # The optimiser also works on functions that it then throws away; factory.hpp says how they come about.
 most_optimised_functions=1000
-if "$compiler" -std=c++20 -E -x c++ - >/dev/null 2>&1 <<'PROBE'; then
+if "$compiler" -std=c++23 -E -x c++ - >/dev/null 2>&1 <<'PROBE'; then
 #include <hiredis/hiredis.h>
 #if defined(__clang__) || __GNUC__ != 16
 #error
@@ -78,7 +78,7 @@ PROBE
     [ "$functions" -le "$most_functions" ] ||
         fail "hello has more than $most_functions functions; see 'Compile time' in tests/benchmark/README.md"
 
-    "$compiler" -std=c++20 -O2 -Iinclude -c uses.cpp -include kunci/hiredis.hpp -fdump-tree-einline=optimised
+    "$compiler" -std=c++23 -O2 -Iinclude -c uses.cpp -include kunci/hiredis.hpp -fdump-tree-einline=optimised
     functions=$(grep -c '^;; Function' optimised)
     echo "a further file: $functions optimised functions"
     [ "$functions" -le "$most_optimised_functions" ] ||

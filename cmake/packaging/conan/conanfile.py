@@ -14,7 +14,7 @@ required_conan_version = ">=2.0"
 
 class KunciConan(ConanFile):
     name = "kunci"
-    description = "Distributed locks on Redis for C++20"
+    description = "Distributed locks on Redis for C++23"
     license = "MIT"
     topics = ("redis", "distributed-lock", "redlock", "header-only")
     package_type = "header-library"
@@ -67,7 +67,7 @@ class KunciConan(ConanFile):
         if str(self.settings.os) not in ("Linux", "Macos"):
             raise ConanInvalidConfiguration("kunci needs Linux or macOS")
         if self.settings.get_safe("compiler.cppstd"):
-            check_min_cppstd(self, 20)
+            check_min_cppstd(self, 23)
 
     def generate(self):
         tls = "ON" if self._with_tls else "OFF"

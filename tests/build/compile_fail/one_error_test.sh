@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# one_error_test.sh COMPILER INCLUDE: with an old compiler, before C++20, without exceptions and on an unsupported
+# one_error_test.sh COMPILER INCLUDE: with an old compiler, before C++23, without exceptions and on an unsupported
 # system, the headers that users start from give one error, which says what is needed.
 set -euo pipefail
 compiler=$1 include=$2
@@ -13,7 +13,7 @@ fail() {
 
 gives_one_error() { # FLAG WORDS HEADER...
     local said errors
-    if said=$(printf '#include <kunci/%s>\n' "${@:3}" | "$compiler" -std=c++20 "$1" -I"$include" -fsyntax-only -x c++ - 2>&1); then
+    if said=$(printf '#include <kunci/%s>\n' "${@:3}" | "$compiler" -std=c++23 "$1" -I"$include" -fsyntax-only -x c++ - 2>&1); then
         fail "$*: it compiles"
     fi
     errors=$(grep -E ': (fatal error|error|warning): ' <<<"$said" || true)
@@ -26,8 +26,8 @@ all_give_one_error() { # FLAG WORDS
     gives_one_error "$@" "${headers[@]}"
 }
 
-all_give_one_error -std=c++11 -std=c++20
-all_give_one_error -std=gnu++17 -std=c++20
+all_give_one_error -std=c++11 -std=c++23
+all_give_one_error -std=gnu++20 -std=c++23
 all_give_one_error --include="$(dirname "${BASH_SOURCE[0]}")/as_gxx_15.hpp" 'kunci needs g++ 16'
 all_give_one_error -fno-exceptions 'kunci needs exceptions'
 all_give_one_error -U__linux__ 'only Linux (glibc or musl) and macOS'

@@ -6,7 +6,7 @@ trap 'rm -rf "$folder"' EXIT
 mkdir "$folder/boost"
 echo '#define BOOST_VERSION 108900' >"$folder/boost/version.hpp"
 
-said=$(LC_ALL=C "$1" -std=c++20 -I"$2" -I"$folder" -fsyntax-only -x c++ - <<<'#include <kunci/boost_redis.hpp>' 2>&1) || true
+said=$(LC_ALL=C "$1" -std=c++23 -I"$2" -I"$folder" -fsyntax-only -x c++ - <<<'#include <kunci/boost_redis.hpp>' 2>&1) || true
 errors=$(grep -E ': (fatal error|error|warning): ' <<<"$said" || true)
 if [[ $errors != *'Boost 1.90'* || $errors == *$'\n'* ]]; then
     printf 'FAILED: the compiler says: %s\n' "$said"

@@ -6,7 +6,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/page.sh"
 [ -f "$1" ] || fail 'this test needs Doxygen; install it, and run cmake again'
 printf '%s\n' "@INCLUDE = \"$1\"" "OUTPUT_DIRECTORY = \"$work\"" 'GENERATE_HTML = NO' 'GENERATE_XML = YES' |
     (cd "$root" && doxygen -)
-compile=("$2" -std=c++20 -DKUNCI_COMPILED "-I$root/include" -idirafter "$3")
+compile=("$2" -std=c++23 -DKUNCI_COMPILED "-I$root/include" -idirafter "$3")
 names() { python3 "$root/tests/build/pages/public_names.py" "$1" xml; }
 synopses() { python3 "$root/tests/build/pages/synopsis.py" "$1" "${compile[@]}"; }
 

@@ -13,7 +13,7 @@ endif()
 
 # Only for musl: see stack.hpp.
 if(KUNCI_MEASURE_STACKS)
-    kunci_add_program(kunci_stack_budget 23 build/systems/stack_budget.cpp)
+    kunci_add_program(kunci_stack_budget build/systems/stack_budget.cpp)
     add_library(kunci_stack_meter OBJECT build/systems/stack_meter.cpp)
     target_link_libraries(kunci_stack_meter PRIVATE kunci::kunci kunci_dev_settings)
     foreach(folder integration faults async)

@@ -6,6 +6,13 @@ if(KUNCI_EXAMPLES_OF_RELEASE)
     if(NOT TARGET kunci_release)
         message(FATAL_ERROR "kunci: the examples of the last release need g++, and a clone with the whole history")
     endif()
+    # Their list passes C++20 to kunci_add_program, which takes no standard. The sources are unchanged.
+    set(path "${KUNCI_RELEASE_DIR}/examples/CMakeLists.txt")
+    file(READ "${path}" text)
+    string(REGEX REPLACE "(kunci_add_program\\([^ ]+) 20 " "\\1 " upgraded "${text}")
+    if(NOT upgraded STREQUAL text)
+        file(WRITE "${path}" "${upgraded}")
+    endif()
     add_subdirectory("${KUNCI_RELEASE_DIR}/examples" examples)
     # Their own list has no test for these two. hello takes no URL, so it is only compiled.
     kunci_suite_needs(example kunci_example_hello)

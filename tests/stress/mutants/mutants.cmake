@@ -75,7 +75,7 @@ endforeach()
 file(CONFIGURE OUTPUT "${mutated}/mutants.txt" CONTENT "@mutant_rows@" @ONLY)
 
 # Without assertions, which would catch some faults before the rule that is to be tested.
-kunci_add_program(kunci_mutants 23 HEADER_ONLY stress/simulation/simulate.cpp)
+kunci_add_program(kunci_mutants HEADER_ONLY stress/simulation/simulate.cpp)
 target_include_directories(kunci_mutants BEFORE PRIVATE "${mutated}")
 target_compile_options(kunci_mutants PRIVATE -Og -w -include "${CMAKE_CURRENT_LIST_DIR}/mutant.hpp")
 kunci_add_test(mutants.table_works LABEL mutants COMMAND bash "${CMAKE_CURRENT_LIST_DIR}/table_test.sh")

@@ -8,11 +8,11 @@ die() {
 }
 
 # has_header NAME: whether the compiler finds it, from a package or installed by hand.
-has_header() { printf '#include <%s>\n' "$1" | c++ -std=c++20 -E -x c++ - >/dev/null 2>&1; }
+has_header() { printf '#include <%s>\n' "$1" | c++ -std=c++23 -E -x c++ - >/dev/null 2>&1; }
 # has_boost: whether the compiler finds a Boost that is new enough for kunci/boost_redis.hpp.
 has_boost() {
     printf '#include <boost/version.hpp>\nstatic_assert(BOOST_VERSION >= 109000);\n' |
-        c++ -std=c++20 -fsyntax-only -x c++ - >/dev/null 2>&1
+        c++ -std=c++23 -fsyntax-only -x c++ - >/dev/null 2>&1
 }
 has_command() { command -v "$1" >/dev/null 2>&1; }
 

@@ -11,7 +11,7 @@ mkdir -p "$folder"
 read -ra flags < <(pkg-config --cflags "$package")
 read -ra libraries < <(pkg-config --libs "$package")
 for unit in main other; do
-    "${launcher[@]}" "$compiler" -std=c++20 -Wall -Wextra -Wpedantic -Werror -DCONSUMER_WITH_HIREDIS "${flags[@]}" \
+    "${launcher[@]}" "$compiler" -std=c++23 -Wall -Wextra -Wpedantic -Werror -DCONSUMER_WITH_HIREDIS "${flags[@]}" \
         -c "$sources/$unit.cpp" -o "$folder/$unit.o"
 done
 "$compiler" "$folder/main.o" "$folder/other.o" "${libraries[@]}" -o "$folder/consumer"

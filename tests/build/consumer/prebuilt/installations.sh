@@ -48,7 +48,7 @@ expect_program() { # LIBDIR: both by CMake and by pkg-config
     cmake --build user
     user/program
     read -ra flags < <(PKG_CONFIG_PATH=$work/prefix/$1/pkgconfig pkg-config --cflags --libs kunci-prebuilt)
-    "${CXX:-c++}" -std=c++20 user/program.cpp "${flags[@]}" -o user/program
+    "${CXX:-c++}" -std=c++23 user/program.cpp "${flags[@]}" -o user/program
     user/program
 }
 

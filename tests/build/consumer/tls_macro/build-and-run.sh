@@ -15,7 +15,7 @@ fail() {
 read -ra flags < <(pkg-config --cflags hiredis openssl)
 read -ra libraries < <(pkg-config --libs hiredis openssl)
 compile() { # OBJECT SOURCE FLAG...
-    "${launcher[@]}" "$compiler" -std=c++20 -Wall -Wextra -Wpedantic -Werror -fPIC -I"$include" "${flags[@]}" "${@:3}" \
+    "${launcher[@]}" "$compiler" -std=c++23 -Wall -Wextra -Wpedantic -Werror -fPIC -I"$include" "${flags[@]}" "${@:3}" \
         -c "$sources/$2" -o "$1"
 }
 link_program() { "$compiler" -pthread "$@" "${libraries[@]}" -o program; }
