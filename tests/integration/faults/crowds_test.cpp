@@ -264,7 +264,10 @@ TEST(Crowds, succeed_though_one_of_them_had_no_time_to_wait_for_the_answer) {
     RedisServer server;
     RecordingObserver observer;
     auto locks = client(server, {.operation_timeout = 20s, .observer = &observer});
-    for (int round = 0; round < 3; ++round) {
+    // A refresher that is kept waiting may find the lease over. The observer then hears only of the loss,
+    // and that round does not count.
+    int timeouts = 0;
+    const auto play_round = [&] {
         const auto impatient = locks.lock("impatient", {.ttl = 600ms, .wait_timeout = 10s});
         const auto failed = observer.count(Kind::refresh_failed);
         server.pause();
@@ -272,11 +275,15 @@ TEST(Crowds, succeed_though_one_of_them_had_no_time_to_wait_for_the_answer) {
         Callers crowd{count, [&](std::size_t i, const std::stop_token&) {
                           static_cast<void>(locks.try_lock(numbered_key(i), {}, errors[i]));
                       }};
-        EXPECT_TRUE(observer.await(Kind::refresh_failed, failed + 1));  // within 300 ms
+        const auto has_timed_out = [&] { return observer.count(Kind::refresh_failed) > failed; };
+        EXPECT_TRUE(poll_until([&] { return has_timed_out() || !impatient.held(); }, 10s));
+        if (has_timed_out()) ++timeouts;
         server.resume();
         crowd.await_all();
         for (const auto& error : errors) EXPECT_FALSE(error) << error.message();
-    }
+        return timeouts == 3;
+    };
+    EXPECT_TRUE(poll_until(play_round, 30s)) << "only " << timeouts << " refreshes have timed out";
 }
 
 // cristipufu/aspnetcore-redis-rate-limiting#263
