@@ -16,9 +16,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <array>
-#include <chrono>
 #include <cstddef>
 #include <map>
 #include <sstream>
@@ -115,16 +113,7 @@ class ThreeServers {
         return Redlock<HiredisConnection>{urls, options};
     }
     RedisServer& operator[](std::size_t index) { return servers_[index]; }
-    /// Waits until all have the key, since an acquire returns with a quorum.
-    [[nodiscard]] bool all_have(const std::string& key) const {
-        return poll_until(
-            [&] {
-                return std::ranges::all_of(servers_, [&](const RedisServer& server) {
-                    return server.command({"EXISTS", key}).integer() == 1;
-                });
-            },
-            std::chrono::seconds{10});
-    }
+    [[nodiscard]] const std::array<RedisServer, 3>& all() const { return servers_; }
 
   private:
     std::array<RedisServer, 3> servers_;

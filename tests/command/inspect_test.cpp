@@ -193,8 +193,7 @@ TEST(Status, tells_when_no_quorum_will_have_the_lock_any_more) {
 TEST(Status, of_several_servers_is_what_a_quorum_says) {
     ThreeServers servers;
     auto locks = servers.locks(labelled("web-3"));
-    const LockToken token = locks.acquire("k", {.ttl = never_long});
-    ASSERT_TRUE(servers.all_have("lock:k"));
+    const LockToken token = acquire_everywhere(locks, "k", {.ttl = never_long}, servers.all());
     servers[0].command({"SET", "lock:alone", std::string(32, 'a')});
     servers[1].kill();
 
@@ -243,9 +242,8 @@ TEST(Release, gives_back_the_lock_of_this_token_only) {
 TEST(Release, works_on_a_quorum_and_tells_trouble) {
     ThreeServers servers;
     auto locks = servers.locks({.operation_timeout = 10s});
-    const LockToken token = locks.acquire("k", {.ttl = never_long});
+    const LockToken token = acquire_everywhere(locks, "k", {.ttl = never_long}, servers.all());
     const std::string secret{token.token()};
-    ASSERT_TRUE(servers.all_have("lock:k"));
     servers[1].kill();
     EXPECT_EQ(kunci_on(servers.urls(), {"release", "k", "--token", secret}).out, "released\n");
     servers[2].kill();
@@ -360,8 +358,7 @@ TEST(Break, also_takes_away_what_is_no_lock_if_it_can_compare_it) {
 TEST(Break, works_while_most_servers_answer) {
     ThreeServers servers;
     auto locks = servers.locks({.operation_timeout = 10s});
-    const LockToken token = locks.acquire("k", {.ttl = never_long});
-    ASSERT_TRUE(servers.all_have("lock:k"));
+    const LockToken token = acquire_everywhere(locks, "k", {.ttl = never_long}, servers.all());
     servers[2].kill();
     EXPECT_EQ(kunci_on(servers.urls(), {"break", "k", "--yes", "--notice=10ms"}).exit_code, 0);
     EXPECT_FALSE(locks.refresh(token, never_long));

@@ -138,17 +138,26 @@ TEST_F(RotatedPassword, is_found_by_a_relative_path_behind_a_swapped_link) {
 }
 
 TEST_F(RotatedPassword, serves_each_server_of_a_quorum) {
-    const RedisServer second;
-    const RedisServer third;
+    RedisServer second;
+    RedisServer third;
     for (const RedisServer* each : {&second, &third}) {
         add_user(*each);
         url += ' ' + url_of(*each);
     }
-    Program program = start(file);
-    static_cast<void>(program.line("running"));
-    save("second-token\n");
-    for (const RedisServer* each : {&server, &second, &third}) demand(*each, "second-token");
-    expect_release(program);
+    // The program ends when a quorum has its release. With one server down, it needs both others.
+    for (RedisServer* down : {&second, &third}) {
+        down->kill();
+        Program program = start(file);
+        static_cast<void>(program.line("running"));
+        const std::string password = "token-" + std::to_string(down->port());
+        save(password + '\n');
+        demand(server, password);
+        demand(down == &second ? third : second, password);
+        expect_release(program);
+        down->restart();
+        add_user(*down);
+        demand(*down, password);
+    }
 }
 
 TEST_F(RotatedPassword, is_not_taken_from_a_file_that_is_empty_half_written_or_missing) {

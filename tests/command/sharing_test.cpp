@@ -267,8 +267,7 @@ TEST(SharingOnSeveralServers, has_readers_without_a_fencing_token_and_no_limit) 
 TEST(SharingOnSeveralServers, names_the_readers_without_waiting_for_a_server_that_hangs) {
     ThreeServers servers;
     auto locks = servers.locks({.operation_timeout = 10s, .label = "web-7"});
-    static_cast<void>(locks.acquire("k", {.ttl = 1h, .shared = true}));
-    ASSERT_TRUE(servers.all_have("lock:k"));
+    static_cast<void>(acquire_everywhere(locks, "k", {.ttl = 1h, .shared = true}, servers.all()));
     servers[2].pause();
     PseudoTerminal terminal;
     EXPECT_EQ(

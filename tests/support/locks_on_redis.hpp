@@ -55,6 +55,14 @@ inline bool has_key_of(const RedisServer& server, const LockToken& token) {
     return server.command({"EXISTS", token.key()}).integer() == 1;
 }
 
+/// Whether each server has the key now. Await this after a Redlock has granted a guard, which claims the
+/// servers that its acquire has missed. A token claims none: see `acquire_everywhere`.
+template <typename Servers>
+bool all_have_key(const Servers& servers, std::string_view key) {
+    return std::ranges::all_of(
+        servers, [key](const RedisServer& each) { return each.command({"EXISTS", key}).integer() == 1; });
+}
+
 /// Releases a lock, and waits until no server has its key: a release ends with its quorum. `locks` is any client with
 /// the blocking calls. `server_of` gives the `RedisServer` of an element of `servers`.
 template <typename Client, typename Servers, typename Projection = std::identity>
