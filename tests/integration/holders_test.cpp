@@ -226,7 +226,7 @@ TEST(HoldersOfRedlock, are_those_that_a_quorum_has) {
     EXPECT_EQ(labels_in(locks.holders("r")), Words{"first"});
     EXPECT_FALSE(locks.holders("alone").locked);
 
-    const LockToken token = locks.acquire("k", {.ttl = 1h});
+    const LockToken token = acquire_everywhere(locks, "k", {.ttl = 1h}, servers);
     {
         Redlock<HiredisConnection> rival{urls, unhurried};
         const std::jthread waiter = waiter_with(rival);

@@ -97,10 +97,11 @@ LockToken acquire_everywhere(Client& locks, std::string_view name, LockOptions o
     return *token;
 }
 
-/// `warm_up` for a lock on several servers.
+/// `warm_up` for a lock on several servers. It leaves no key, which would pass for that of the next client.
 template <typename Servers, typename Projection = std::identity>
 void warm_up(Redlock<HiredisConnection>& locks, const Servers& servers, Projection server_of = {}) {
-    static_cast<void>(locks.release(acquire_everywhere(locks, "warm-up", {}, servers, server_of)));
+    const LockToken token = acquire_everywhere(locks, "warm-up", {}, servers, server_of);
+    release_everywhere(locks, token, servers, server_of);
 }
 
 /// The deadline of a call that has so much time.

@@ -59,6 +59,7 @@ TEST_F(AsyncCleanUp, a_minority_that_is_dead_or_hangs_does_not_keep_the_loop_run
     for (const RedisServer& each : others) connections.emplace_back(each.url());
     AsyncRedlock locks{loop_.executor(), std::move(connections)};
     AsyncLockGuard guard = loop_.await(locks.lock("k", {.ttl = 5min, .wait_timeout = 10s}));
+    ASSERT_TRUE(loop_.run_until([&] { return is_taken() && all_have_key(others, "lock:k"); }));
     others[0].kill();
     others[1].pause();
     std::error_code error;  // a busy machine may make the release fail, which changes nothing here

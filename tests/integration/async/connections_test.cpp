@@ -205,6 +205,9 @@ class AsyncQuorum : public ::testing::Test {
     [[nodiscard]] AsyncRedlock client_of_all() {
         return client_of({servers_[0].url(), servers_[1].url(), servers_[2].url()});
     }
+    [[nodiscard]] bool all_get_key() {
+        return loop_.run_until([&] { return all_have_key(servers_, "lock:k"); });
+    }
     [[nodiscard]] bool all_become_empty() {
         const auto is_empty = [](const RedisServer& server) { return keys_on(server) == 0; };
         return loop_.run_until([&] { return std::ranges::all_of(servers_, is_empty); });
@@ -218,6 +221,7 @@ class AsyncQuorum : public ::testing::Test {
 
 TEST_F(AsyncQuorum, hands_the_lock_from_one_client_to_another) {
     AsyncLockGuard guard = loop_.await(locks_.lock("k", {.ttl = 5min}));
+    ASSERT_TRUE(all_get_key());
     AsyncRedlock other = client_of_all();
     EXPECT_FALSE(loop_.await(other.try_lock("k")).was_free());
     Answer<AsyncLockGuard> waiter;
@@ -235,6 +239,7 @@ TEST_F(AsyncQuorum, hands_the_lock_from_one_client_to_another) {
 
 TEST_F(AsyncQuorum, with_a_dead_server_lets_the_loop_end_within_one_ttl) {
     AsyncLockGuard guard = loop_.await(locks_.lock("k", {.ttl = 2s, .wait_timeout = 1min}));
+    ASSERT_TRUE(all_get_key());
     servers_[0].kill();
     EXPECT_TRUE(loop_.await(guard.release()));
     report("run after the release", time_of([&] { EXPECT_TRUE(loop_.runs_dry(2s + slack)); }));

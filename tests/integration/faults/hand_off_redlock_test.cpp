@@ -73,6 +73,7 @@ TEST_F(HandOffRedlock, gives_a_slow_waiter_its_turn_though_the_holder_tries_agai
     };
     auto worker = client_behind_relays(2ms);
     std::optional<LockGuard> held = worker.lock("k", polling);
+    ASSERT_TRUE(nodes_.all_get_key());
     Queued<Quorum> waiters{nodes_[0]};
     waiters.add(client_behind_relays(15ms), polling);
     // A release may leave a gap, which the worker is welcome to.

@@ -334,16 +334,18 @@ TEST(Redlock, tells_what_each_server_has_said) {
     servers[1].server.command({"RPUSH", "lock:k", "element"});
     const auto refusing = refuse_connections(servers[2]);
     std::optional<Error> error;
-    // The first try may end before it is known that nobody listens there.
+    // Two answers decide a try, and it waits only briefly for the third.
     const auto all_have_said = [&] {
         try {
             static_cast<void>(locks.lock("k"));
         } catch (const Error& e) {
             error.emplace(e);
         }
-        return error && error->nodes().at(2).error == make_error_code(Errc::connection_refused);
+        return error && error->nodes().at(0).error == make_error_code(Errc::read_only) &&
+               error->nodes().at(1).error == make_error_code(Errc::lock_held) &&
+               error->nodes().at(2).error == make_error_code(Errc::connection_refused);
     };
-    ASSERT_TRUE(poll_until(all_have_said, 10s));
+    ASSERT_TRUE(poll_until(all_have_said, 10s)) << (error ? error->what() : "granted");
     const std::string what = error->what();
     for (const std::string_view words : {"READONLY", "held by somebody else", "Connection refused"}) {
         EXPECT_NE(what.find(words), std::string::npos) << what;

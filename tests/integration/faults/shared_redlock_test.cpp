@@ -82,6 +82,7 @@ TEST_F(SharedRedlock, refuses_what_is_unsafe_before_anything_is_sent) {
 
 TEST_F(SharedRedlock, serves_a_writer_between_the_readers_before_and_after_it) {
     LockGuard first = locks_.lock("k", reading());
+    ASSERT_TRUE(nodes_.all_get_key());
     Queued<Quorum> waiters{nodes_[0]};
     waiters.add(nodes_.client(), polling);
     EXPECT_FALSE(locks_.try_lock("k", reading()).was_free())
@@ -138,6 +139,7 @@ TEST_F(SharedRedlock, lets_in_a_reader_that_overtakes_the_release_of_its_own_cli
 TEST_F(SharedRedlock, lets_in_a_reader_right_after_a_writer_of_its_own_client_has_given_up) {
     Quorum locks = nodes_.client(relayed_urls());
     const LockGuard stays = locks_.lock("k", reading({.ttl = 5min}));
+    ASSERT_TRUE(nodes_.all_get_key());
     {
         const Contender writer{locks, sleepy};
         ASSERT_TRUE(queue_reaches(nodes_[link_of_queue()], 1));
@@ -152,6 +154,7 @@ TEST_F(SharedRedlock, turn_replaces_its_reservation_on_a_slow_node_that_lacks_th
     Quorum second = nodes_.client(urls);
     const RedisServer& node = nodes_[link_of_queue()];
     LockGuard holder = first.lock("k", {.ttl = 5min});
+    ASSERT_TRUE(nodes_.all_get_key());
     const Contender writer{second};
     ASSERT_TRUE(queue_reaches(node, 1));
     forget_scripts(node);

@@ -29,6 +29,11 @@ class ThreeNodes {
         return locks;
     }
 
+    /// Whether the key of a guard on "k" comes to all nodes in time.
+    [[nodiscard]] bool all_get_key() const {
+        return poll_until([this] { return all_have_key(servers_, "lock:k"); }, in_the_end);
+    }
+
     [[nodiscard]] bool all(const auto& holds) const { return std::ranges::all_of(servers_, holds); }
     [[nodiscard]] bool quorum(const auto& holds) const { return std::ranges::count_if(servers_, holds) >= 2; }
 

@@ -205,6 +205,8 @@ TEST_P(LastEvent, of_a_token_is_its_grant_however_it_is_released) {
 TEST_P(LastEvent, of_a_guard_is_its_own_even_if_its_token_was_released) {
     {
         Guard guard = locks_->lock("k", lasting);
+        ASSERT_TRUE(servers_.all_get());
+        let_claims_count();  // or the refresh that confirms a claim would report a loss first
         EXPECT_TRUE(locks_->release(guard.token()));
         EXPECT_EQ(observer_.held(), 1);
         static_cast<void>(guard.release());

@@ -133,13 +133,15 @@ TEST_P(Leftovers, none_of_a_cancelled_acquire_whose_grant_comes_late) {
 
 TEST_P(Leftovers, none_of_a_cancelled_acquire_that_a_hung_majority_executes_later) {
     Client locks = relayed_client();
-    const std::size_t before = servers_[0].relay.requests();
+    const std::string long_key(2000, 'k');  // so that no late release of the warm-up passes for the acquire
+    const auto sent = [&] { return servers_[0].relay.bytes(Way::to_server); };
+    const auto before = sent();
     const std::size_t grants = grants_of(servers_[0].server);
     {
         const auto first = freeze(servers_[0]);
         const auto second = is_redlock() ? freeze(servers_[1]) : nullptr;
-        const auto is_sent = [&] { return servers_[0].relay.requests() > before; };
-        EXPECT_EQ(cancel_when(locks, "k", lasting, is_sent), Errc::cancelled);
+        const auto is_sent = [&] { return sent() >= before + long_key.size(); };
+        EXPECT_EQ(cancel_when(locks, long_key, lasting, is_sent), Errc::cancelled);
     }
     EXPECT_TRUE(poll_until([&] { return grants_of(servers_[0].server) > grants; }, in_the_end));
     EXPECT_TRUE(servers_.become_empty(in_the_end));

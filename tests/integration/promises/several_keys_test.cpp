@@ -72,6 +72,7 @@ TEST_P(SeveralKeys, leave_nothing_if_one_is_held) {
     EXPECT_FALSE(locks.try_lock_all(keys, lasting, error));
     EXPECT_FALSE(error);
     EXPECT_TRUE(is_given_back("a") && is_given_back("b"));
+    EXPECT_TRUE(servers_.all_lose("z", in_the_end));  // it was taken in one batch with the busy key
     EXPECT_EQ(servers_.keys(), servers_.size());
 }
 
@@ -325,6 +326,7 @@ TEST_P(KeysInBatches, report_only_the_first_busy_key_and_leave_nothing) {
 TEST_P(KeysInBatches, are_all_tried_by_a_release_that_fails_and_may_be_repeated) {
     Client locks = client();
     Guard all = locks.lock_all(keys_, patient_);
+    for (const std::string& key : keys_) ASSERT_TRUE(servers_.all_get(key));
     servers_.command({"ACL", "SETUSER", "default", "resetkeys", "~*lock:k10?[^9]*"});
     EXPECT_THROW(all.release(), Error);
     servers_.command({"ACL", "SETUSER", "default", "allkeys"});
