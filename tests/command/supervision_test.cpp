@@ -192,6 +192,7 @@ TEST(Supervision, kills_a_command_that_does_not_want_to_end) {
     Program program{
         server, script("trap '' TERM; while :; do date +\"%s%3N\" >&2; sleep 0.01; done", {"--ttl", "1s"})};
     const pid_t group = group_of(program);
+    ASSERT_TRUE(poll_until([&] { return !program.err().empty(); }, 10s));  // its first sign of life
     server.pause();
     const long long paused = milliseconds_now();
     EXPECT_EQ(program.exit_code(), 74);

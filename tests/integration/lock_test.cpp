@@ -123,9 +123,11 @@ TEST(LockOnRedis, is_never_seen_without_an_expiry) {
         }
     }};
     auto locks = client(server);
-    for (int i = 0; i < 1000; ++i) {
-        auto guard = locks.lock("k", {.ttl = 1s});
-        ASSERT_TRUE(guard.held());
+    // The watcher may get no processor for a while.
+    const Deadline end = within(20s);
+    for (int i = 0; i < 1000 || (looks <= 100 && SteadyClock::now() < end); ++i) {
+        auto guard = locks.lock("k", {.ttl = 1min});
+        EXPECT_TRUE(guard.held());
     }
     done = true;
     watcher.join();

@@ -155,9 +155,9 @@ TEST(Fencing, refresh_leaves_the_number_as_it_is) {
     const RedisServer server;
     RecordingObserver observer;
     auto locks = client(server, {.observer = &observer});
-    const auto guard = locks.lock("k", {.ttl = 300ms, .fencing = true});
+    const auto guard = locks.lock("k", {.ttl = 900ms, .wait_timeout = 10s, .fencing = true});
     const FencingToken token = guard.fencing_token();
-    ASSERT_TRUE(observer.await(Event::Kind::refreshed, 3));
+    ASSERT_TRUE(observer.await(Event::Kind::refreshed, 3)) << repeat_if_stalled(200ms);
     EXPECT_EQ(guard.fencing_token(), token);
     EXPECT_EQ(guard.token().fencing_token(), token);
     EXPECT_EQ(to_text(server.command({"GET", counter})), std::to_string(token.value()));
