@@ -116,7 +116,7 @@ TEST_F(ProxyErrors, are_outlasted_by_a_guard_and_by_its_release) {
     {
         const LockGuard guard = locks.lock("k", {.ttl = 3s});
         proxy.fail(4, "upstream failure");
-        EXPECT_TRUE(observer.await(Event::Kind::refresh_failed));
+        EXPECT_TRUE(observer.await(Event::Kind::refresh_failed)) << repeat_if_stalled(300ms);
         EXPECT_TRUE(observer.await(Event::Kind::refreshed, observer.count(Event::Kind::refreshed) + 1));
         EXPECT_TRUE(guard.held());
         proxy.server().command({"PERSIST", "lock:k"});

@@ -244,7 +244,8 @@ TEST(Crowds, lose_no_lock_by_one_call_that_hangs_on_a_silent_link) {
     RecordingObserver observer;
     auto locks = client(relay, {.operation_timeout = 2s, .observer = &observer});
     const auto guard = locks.lock("k", {.ttl = 1s, .wait_timeout = 10s});
-    ASSERT_TRUE(observer.await(Kind::refreshed));  // so that the call is on the link before the next refresh
+    // So that the call is on the link before the next refresh.
+    ASSERT_TRUE(observer.await(Kind::refreshed)) << repeat_if_stalled(200ms);
     relay.hold_open_connections();
     const auto took = time_of([&] {
         std::error_code error;

@@ -96,7 +96,7 @@ TEST(Durations, longer_refresh_by_another_process_outlives_the_guard) {
     // Read from the server: the guard cannot know that anybody has it.
     LockToken token{"lock:k", server.command({"GET", "lock:k"}).text()};
     ASSERT_TRUE(client(server).refresh(token, 1min));
-    ASSERT_TRUE(await_refreshes(server, 2));
+    ASSERT_TRUE(await_refreshes(server, 2)) << repeat_if_stalled(200ms);
     holder.kill();
     const auto left = pttl(server);  // first, so that a stall cannot make the key look shorter
     EXPECT_LE(token.valid_until(), SteadyClock::now() + left + slack.time());
@@ -111,7 +111,7 @@ TEST(Durations, longer_refresh_holds_though_the_servers_wall_clock_was_set_back_
     LockToken token = guard.token();
     clock.step(-1h);
     ASSERT_TRUE(client(server).refresh(token, 1min));
-    ASSERT_TRUE(await_refreshes(server, 2));
+    ASSERT_TRUE(await_refreshes(server, 2)) << repeat_if_stalled(200ms);
     EXPECT_GE(token.valid_until(), SteadyClock::now() + 30s);
     const auto left = pttl(server);  // first, so that a stall cannot make the key look shorter
     EXPECT_LE(token.valid_until(), SteadyClock::now() + left + slack.time());

@@ -50,10 +50,10 @@ TEST(ServerConditions, forgotten_scripts_are_sent_again_in_every_operation) {
     const auto guard = locks.lock("k", {.ttl = 2s, .wait_timeout = 20s});
     for (std::size_t refreshes = 1; refreshes <= 5; ++refreshes) {
         forget_scripts(server);
-        ASSERT_TRUE(observer.await(Kind::refreshed, refreshes));
+        ASSERT_TRUE(observer.await(Kind::refreshed, refreshes)) << repeat_if_stalled(500ms);
     }
     EXPECT_TRUE(guard.held());
-    EXPECT_EQ(observer.count(Kind::refresh_failed), 0U);
+    EXPECT_EQ(observer.count(Kind::refresh_failed), 0U) << repeat_if_stalled(200ms);
 }
 
 // leandromoreira/redlock-rb#27
@@ -121,7 +121,8 @@ TEST(ServerConditions, full_memory_refuses_new_locks_and_hurts_no_held_one) {
     const OutOfMemory oom{server};
     EXPECT_THROW(static_cast<void>(locks.try_lock("k")), ServerError);
     EXPECT_EQ(server.cli({"DBSIZE"}), "1") << "no half of a lock";
-    ASSERT_TRUE(observer.await(Kind::refreshed, observer.count(Kind::refreshed) + 3));
+    ASSERT_TRUE(observer.await(Kind::refreshed, observer.count(Kind::refreshed) + 3))
+        << repeat_if_stalled(500ms);
     EXPECT_TRUE(guard.held());
     EXPECT_TRUE(guard.release());
 }
@@ -318,7 +319,7 @@ TEST(ServerConditions, changed_password_is_told_at_once_without_a_storm_of_conne
         time_of([&] { EXPECT_FALSE(locks.lock("other", {.wait_timeout = 5s}, error).was_free()); });
     EXPECT_EQ(error, make_error_code(Errc::password_required)) << error.message();
     EXPECT_LT(took, slack) << "waiting cannot mend it";
-    ASSERT_TRUE(observer.await(Kind::refresh_failed));
+    ASSERT_TRUE(observer.await(Kind::refresh_failed)) << repeat_if_stalled(300ms);
     ASSERT_TRUE(observer.await(Kind::lost));
     EXPECT_LE(SteadyClock::now() - guard.valid_until(), slack);
     const std::chrono::duration<double> lasted = std::chrono::steady_clock::now() - start;

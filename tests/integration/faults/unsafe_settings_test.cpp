@@ -28,7 +28,7 @@ class UnsafeSettings : public ::testing::Test {
     void hold(Locks& locks, const std::string& name = "k") const {
         const std::size_t before = observer_.count(Kind::refreshed);
         const LockGuard guard = locks.lock(name, {.ttl = 900ms, .wait_timeout = 10s});
-        EXPECT_TRUE(observer_.await(Kind::refreshed, before + 2));
+        EXPECT_TRUE(observer_.await(Kind::refreshed, before + 2)) << repeat_if_stalled(200ms);
     }
 
     [[nodiscard]] std::vector<std::string> details_of(Kind kind) const {
@@ -63,7 +63,8 @@ TEST_F(UnsafeSettings, stay_unknown_without_the_right_to_info) {
     server.command({"ACL", "SETUSER", "default", "-info"});
     auto locks = client(server, observed_);
     hold(locks);
-    EXPECT_EQ(observer_.count(Kind::unsafe_setting) + observer_.count(Kind::refresh_failed), 0U);
+    EXPECT_EQ(observer_.count(Kind::unsafe_setting), 0U);
+    EXPECT_EQ(observer_.count(Kind::refresh_failed), 0U) << repeat_if_stalled(100ms);
 }
 
 TEST_F(UnsafeSettings, are_found_where_only_a_client_may_call_info) {

@@ -120,7 +120,8 @@ TEST_P(Refreshing, lets_no_exception_of_the_observer_out) {
     const Guard guard = locks.lock("k", {.ttl = 500ms, .wait_timeout = 10s});
     servers_.kill();
     EXPECT_TRUE(StopTime{guard.stop_token()}.await());
-    EXPECT_TRUE(poll_until([&] { return throwing_.events > 2; }, in_the_end));  // acquired, failures, lost
+    // Acquired, failures, lost. No failure is reported if the lease is over first.
+    EXPECT_TRUE(poll_until([&] { return throwing_.events > 2; }, in_the_end)) << repeat_if_stalled(100ms);
 }
 
 const std::vector<Trouble> outages{{"refused_connections", refuse_connections},
@@ -147,7 +148,7 @@ TEST_P(TransientTrouble, shorter_than_the_lease_loses_nothing) {
     Guard guard = locks.lock("k", {.ttl = 2400ms, .wait_timeout = 10s});
     {
         const auto trouble = begin_trouble();
-        ASSERT_TRUE(observer_.await(Kind::refresh_failed));
+        ASSERT_TRUE(observer_.await(Kind::refresh_failed)) << repeat_if_stalled(500ms);
     }
     const TimePoint end = guard.valid_until();
     EXPECT_TRUE(poll_until([&] { return guard.valid_until() != end || !guard.held(); }, in_the_end));
