@@ -4,6 +4,7 @@
 #include <kunci/detail/refused.hpp>
 
 #include <compare>
+#include <functional>
 #include <optional>
 #include <type_traits>
 #include <utility>
@@ -27,6 +28,28 @@ template <typename Value>
 inline constexpr bool has_false = std::is_same_v<Value, bool>;
 template <typename Value>
 inline constexpr bool has_false<MaybeResult<Value>> = has_false<Value>;
+
+/// Whether a result can say that the work has failed, by being false. A number counts something, and so does not.
+template <typename Value>
+inline constexpr bool is_true_or_false = std::is_same_v<Value, bool> || std::is_pointer_v<Value> ||
+                                         (std::is_class_v<Value> && std::is_constructible_v<bool, Value&>);
+template <typename Value>
+inline constexpr bool is_true_or_false<MaybeResult<Value>> = true;
+
+/// Converts as a `MaybeResult` does. It has no constructors that would ask about `Value` in turn.
+template <typename Value>
+struct LikeResult : std::optional<Value>, SecondBase<Value> {
+    explicit operator bool() const = delete;
+};
+
+/// A `Value` that can be constructed from anything, as JSON can, keeps the plain optional. An empty `MaybeResult` would
+/// become such a value when it is copied to one.
+template <typename Value>
+concept NeedsMaybeResult = is_true_or_false<Value> && !std::is_constructible_v<Value, LikeResult<Value>>;
+
+/// What `Function` returns for the value of `Result`, which has the value category of a call's object.
+template <typename Function, typename Result>
+using ResultForValue = std::invoke_result_t<Function, decltype(*std::declval<Result>())>;
 
 }  // namespace detail
 
@@ -64,6 +87,43 @@ class MaybeResult : public std::optional<Value>, detail::SecondBase<Value> {
                       "kunci: the work returns no bool, and false would become a value of its type; test "
                       "result.has_value(), and then *result");
         return static_cast<Optional&&>(*this).value_or(std::forward<Other>(otherwise));
+    }
+
+    /// Like `std::optional::transform`, but returns a `MaybeResult` if the new value can be true or false.
+    template <typename Self, typename Function>
+    auto transform(this Self&& self, Function&& function) {
+        using Mapped = std::remove_cv_t<detail::ResultForValue<Function, Self>>;
+        // Only the standard's own function can construct a value that cannot be moved.
+        if constexpr (detail::NeedsMaybeResult<Mapped> && std::is_move_constructible_v<Mapped>) {
+            MaybeResult<Mapped> mapped;
+            if (self.has_value())
+                mapped.emplace(std::invoke(std::forward<Function>(function), *std::forward<Self>(self)));
+            return mapped;
+        } else {
+            return std::forward<Self>(self).Optional::transform(std::forward<Function>(function));
+        }
+    }
+
+    /// Like `std::optional::and_then`, but `function` may also return a `MaybeResult` or a `MaybeGuard`.
+    /// The result has the type that `function` returns.
+    template <typename Self, typename Function,
+              typename Chained = std::remove_cvref_t<detail::ResultForValue<Function, Self>>>
+    Chained and_then(this Self&& self, Function&& function) {
+        static_assert(std::is_convertible_v<std::nullopt_t, Chained>,
+                      "kunci: the function of and_then() must return an optional; use transform()");
+        if (!self.has_value()) return std::nullopt;
+        return std::invoke(std::forward<Function>(function), *std::forward<Self>(self));
+    }
+
+    /// Returns this result if the work has run, even if it has failed. Otherwise returns what `next()`
+    /// returns, which is a `MaybeResult<Value>` or a `std::optional<Value>`.
+    template <typename Self, typename Next>
+    MaybeResult or_else(this Self&& self, Next&& next) {
+        static_assert(std::is_base_of_v<Optional, std::remove_cvref_t<std::invoke_result_t<Next>>>,
+                      "kunci: the function of or_else() must return an optional of the same value; for a "
+                      "plain value, use value_or()");
+        if (self.has_value()) return std::forward<Self>(self);
+        return std::forward<Next>(next)();
     }
 
     KUNCI_DELETED(explicit operator bool() const,
@@ -107,24 +167,6 @@ class MaybeResult : public std::optional<Value>, detail::SecondBase<Value> {
 };
 
 namespace detail {
-
-/// Whether a result can say that the work has failed, by being false. A number counts something, and so does not.
-template <typename Value>
-inline constexpr bool is_true_or_false = std::is_same_v<Value, bool> || std::is_pointer_v<Value> ||
-                                         (std::is_class_v<Value> && std::is_constructible_v<bool, Value&>);
-template <typename Value>
-inline constexpr bool is_true_or_false<MaybeResult<Value>> = true;
-
-/// Converts as a `MaybeResult` does. It has no constructors that would ask about `Value` in turn.
-template <typename Value>
-struct LikeResult : std::optional<Value>, SecondBase<Value> {
-    explicit operator bool() const = delete;
-};
-
-/// A `Value` that can be constructed from anything, as JSON can, keeps the plain optional. An empty `MaybeResult` would
-/// become such a value when it is copied to one.
-template <typename Value>
-concept NeedsMaybeResult = is_true_or_false<Value> && !std::is_constructible_v<Value, LikeResult<Value>>;
 
 template <typename Value>
 struct OutcomeOfWork {

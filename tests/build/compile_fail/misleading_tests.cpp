@@ -98,6 +98,20 @@ void results_that_are_true_or_false(kunci::LockOperations& locks, std::error_cod
     if (locks.with_lock("a", {}, nested)) work();            // refused: .value_or(false)
 }
 
+void chained_results(kunci::LockOperations& locks) {
+    const auto named = locks.try_with_lock("k", {}, charge);
+    const auto other = [&] { return locks.try_with_lock("b", {}, charge); };
+    const auto next = [&](bool) { return other(); };
+    const auto guard = [&](bool) { return locks.try_lock("b"); };
+    if (named.or_else(vote)) work();                                  // refused: .value_or(false)
+    if (locks.try_with_lock("k", {}, charge).or_else(other)) work();  // refused: .value_or(false)
+    if (named.transform(std::logical_not{})) work();                  // refused: .value_or(false)
+    if (other().transform([](bool) { return make(); })) work();       // refused: .value_or(false)
+    if (named.transform(next)) work();                                // refused: .value_or(false)
+    if (named.and_then(next)) work();                                 // refused: .value_or(false)
+    if (named.and_then(guard)) work();                                // refused: has no name
+}
+
 void deduced_optionals(kunci::LockOperations& locks) {
     const std::optional assigned = locks.try_lock("k");                 // refused: true for a busy lock
     const std::optional braced{locks.try_lock_all({"a"})};              // refused: true for a busy lock
@@ -140,6 +154,18 @@ std::optional<bool> results(kunci::LockOperations& locks) {
     if (named == assigned || braced != named) named = assigned;
     named = std::nullopt;
     return locks.try_with_lock("k", {}, charge);
+}
+
+std::optional<bool> chained_results(kunci::LockOperations& locks) {
+    const auto named = locks.try_with_lock("k", {}, charge);
+    const auto other = [&] { return locks.try_with_lock("b", {}, charge); };
+    if (named.or_else(other).or_else(vote).value_or(false)) work();
+    if (named.transform([](bool) { return count(); })) work();
+    if (named.and_then([](bool) { return receipt(); })) work();
+    if (named.and_then([&](bool) { return other(); }).value_or(false)) work();
+    if (const auto guard = named.and_then([&](bool) { return locks.try_lock("b"); })) work();
+    named.or_else(vote);
+    return named.transform(std::logical_not{});
 }
 
 /// Keeps a result as tasks and retry loops do.
