@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <functional>
 #include <optional>
 #include <string>
@@ -67,7 +68,8 @@ class ModelSearch {
             asked += question->node.address.host;
             const std::optional<cluster::Answer> answer = nodes_(asked.back());
             now += answer ? round_trip : question->timeout;
-            search.note(answer.value_or(kunci::detail::Trouble{Errc::no_answer, "no answer"}), now);
+            const kunci::detail::Trouble silence{Errc::no_answer, "no answer"};
+            search.note(answer.value_or(std::unexpected{silence}), now);
         }
         return asked;
     }

@@ -19,7 +19,6 @@
 #include <optional>
 #include <sstream>
 #include <string>
-#include <variant>
 #include <vector>
 
 namespace kunci::command {
@@ -32,8 +31,7 @@ namespace kunci::command {
                                        ? HostAndPort{"HOST", number_or_zero<std::uint16_t>(info["tcp_port"])}
                                        : HostAndPort{url.host, url.port}};
     const detail::cluster::Answer table = table_in(examined.ask({"CLUSTER", "SLOTS"}), seeds.front().host);
-    const Layout* layout = std::get_if<Layout>(&table);
-    for (const HostAndPort& each : masters_in(layout != nullptr ? *layout : Layout{})) {
+    for (const HostAndPort& each : masters_in(table.value_or(Layout{}))) {
         const HostAndPort seed = dialled(each, examined.options());
         if (seed != seeds.front() && seeds.size() < enough_seeds) seeds.push_back(seed);
     }

@@ -15,9 +15,9 @@
 #include "../url_text.hpp"
 
 #include <algorithm>
+#include <expected>
 #include <optional>
 #include <string>
-#include <variant>
 #include <vector>
 
 namespace kunci::command {
@@ -43,11 +43,10 @@ using detail::cluster::Layout;
 /// Like `cluster::answer_in`, but refuses a master that cannot be written in a URL.
 [[nodiscard]] inline detail::cluster::Answer table_in(const Reply& reply, const std::string& asked_host) {
     detail::cluster::Answer answer = detail::cluster::answer_in(reply, asked_host);
-    const Layout* layout = std::get_if<Layout>(&answer);
-    if (layout == nullptr) return answer;
-    for (const HostAndPort& each : masters_in(*layout)) {
+    if (!answer) return answer;
+    for (const HostAndPort& each : masters_in(*answer)) {
         if (!fits_in_url(each))
-            return detail::Trouble{Errc::bad_reply, "it names a master at " + each.text()};
+            return std::unexpected{detail::Trouble{Errc::bad_reply, "it names a master at " + each.text()}};
     }
     return answer;
 }
@@ -85,12 +84,13 @@ struct NodeView {
     try {
         const Reply reply = ask(node, servers.client.operation_timeout, {"CLUSTER", "SLOTS"});
         const detail::cluster::Answer answer = table_in(reply, contact.name());
-        if (const auto* trouble = std::get_if<detail::Trouble>(&answer)) {
-            view.lacks_cluster_mode = reply.is(Reply::Kind::error) && trouble->code == Errc::misconfigured;
+        if (!answer) {
+            const detail::Trouble& trouble = answer.error();
+            view.lacks_cluster_mode = reply.is(Reply::Kind::error) && trouble.code == Errc::misconfigured;
             view.knows_no_slots = reply.is(Reply::Kind::array) && reply.elements().empty();
-            throw Error{trouble->code, trouble->why};
+            throw Error{trouble.code, trouble.why};
         }
-        view.layout = std::get<Layout>(answer);
+        view.layout = *answer;
     } catch (const Error& error) {
         view.error = error;
     }

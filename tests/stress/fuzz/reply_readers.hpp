@@ -24,7 +24,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <variant>
 #include <vector>
 
 // What must hold for the code that reads replies, whatever the replies are.
@@ -112,7 +111,7 @@ class ClusterReader {
         for (const std::string& id : cluster::node_ids_in(reply))
             require(contains(reply.text(), id) && !contains(id, " "), "an ID is one word of the reply");
         const cluster::Answer answer = cluster::answer_in(reply, "asked");
-        if (const auto* layout = std::get_if<cluster::Layout>(&answer)) replace(*layout);
+        if (answer) replace(*answer);
     }
 
   private:
@@ -156,12 +155,12 @@ inline void check_sentinel(const std::vector<Reply>& replies) {
         query.take(each);
         const sentinel::Answer* answer = query.answer();
         if (answer == nullptr) continue;
-        const auto* report = std::get_if<sentinel::Report>(answer);
-        if (report == nullptr) return;
+        if (!answer->has_value()) return;
+        const sentinel::Report& report = **answer;
         master_named.note();
-        check_address(report->master);
-        std::ranges::for_each(report->replicas, check_address);
-        for (const sentinel::Peer& peer : report->peers) check_address(peer.address);
+        check_address(report.master);
+        std::ranges::for_each(report.replicas, check_address);
+        for (const sentinel::Peer& peer : report.peers) check_address(peer.address);
         static_cast<void>(query.ask());
     }
 }

@@ -5,6 +5,8 @@
 #include <kunci/engine/redis/cluster/slot_table.hpp>
 #include <kunci/engine/redis/cluster/table_answer.hpp>
 
+#include "support/trouble_of.hpp"
+
 #include <gtest/gtest.h>
 
 #include <cstddef>
@@ -12,7 +14,6 @@
 #include <random>
 #include <string>
 #include <utility>
-#include <variant>
 #include <vector>
 
 namespace kunci::test {
@@ -76,7 +77,7 @@ TEST(SlotRanges, have_the_asked_host_where_none_is_announced) {
 
 TEST(SlotRanges, are_refused_with_a_reason) {
     const auto code_of = [](const Reply& reply) {
-        return std::get<kunci::detail::Trouble>(cluster::answer_in(reply, "h")).code;
+        return trouble_of(cluster::answer_in(reply, "h")).code;
     };
     const Reply node = announced(Reply::string("a"), 1);
     EXPECT_EQ(code_of(Reply::error("ERR This instance has cluster support disabled")), Errc::misconfigured);
@@ -97,10 +98,10 @@ TEST(SlotRanges, are_refused_with_a_reason) {
 TEST(SlotRanges, keep_a_master_without_an_address_unless_none_has_one) {
     const Reply unknown = slots_at(0, 9, {announced(Reply::string("?"), 1)});
     const Reply sound = slots_at(10, 19, {announced(Reply::string("b"), 2)});
-    const auto layout = std::get<cluster::Layout>(cluster::answer_in(Reply::array({unknown, sound}), "h"));
+    const auto layout = cluster::answer_in(Reply::array({unknown, sound}), "h").value();
     EXPECT_FALSE(layout.find("id1")->node.has_address());
     EXPECT_TRUE(layout.find("id2")->node.has_address());
-    const auto trouble = std::get<kunci::detail::Trouble>(cluster::answer_in(Reply::array({unknown}), "h"));
+    const auto trouble = trouble_of(cluster::answer_in(Reply::array({unknown}), "h"));
     EXPECT_NE(trouble.why.find("cluster-announce-hostname"), std::string::npos) << trouble.why;
 }
 
@@ -115,11 +116,11 @@ TEST(SlotRanges, may_have_each_slot_apart_and_a_limited_number_of_nodes) {
         return cluster::answer_in(Reply::array(std::move(ranges)), "h");
     };
     cluster::SlotTable table;
-    EXPECT_TRUE(table.replace(std::get<cluster::Layout>(answer_with(2000, 6000)), {}).empty());
+    EXPECT_TRUE(table.replace(answer_with(2000, 6000).value(), {}).empty());
     EXPECT_EQ(table.masters().size(), 2000U);
-    EXPECT_EQ(std::get<kunci::detail::Trouble>(answer_with(2001, 1)).why,
+    EXPECT_EQ(trouble_of(answer_with(2001, 1)).why,
               "its table has more than 2000 masters or 8000 nodes");
-    EXPECT_EQ(std::get<kunci::detail::Trouble>(answer_with(2000, 6001)).code, Errc::misconfigured);
+    EXPECT_EQ(trouble_of(answer_with(2000, 6001)).code, Errc::misconfigured);
 }
 
 TEST(ClusterReplies, damaged_at_random_give_only_usable_addresses_and_slots) {
@@ -141,9 +142,9 @@ TEST(ClusterReplies, damaged_at_random_give_only_usable_addresses_and_slots) {
         const Reply reply =
             Reply::array({or_damaged(Reply::array({or_damaged(parts[2]), or_damaged(parts[4]), node}))});
         const cluster::Answer answer = cluster::answer_in(reply, "asked");
-        if (const auto* layout = std::get_if<cluster::Layout>(&answer)) {
+        if (answer) {
             ++tables;
-            static_cast<void>(table.replace(*layout, {}));
+            static_cast<void>(table.replace(*answer, {}));
             const HostAndPort* master = table.master_at(table.place_of(0));
             ASSERT_TRUE(master != nullptr && is_usable(*master));
         }

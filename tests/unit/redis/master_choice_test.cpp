@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <functional>
 #include <string>
 #include <utility>
@@ -63,7 +64,7 @@ class ChoiceOfMaster : public ::testing::Test {
         return says(listed(sentinel), report_of(sentinel, host, epoch));
     }
     bool fails(std::size_t sentinel, Errc code = Errc::connection_refused) {
-        return says(listed(sentinel), Trouble{code, "it failed"});
+        return says(listed(sentinel), std::unexpected{Trouble{code, "it failed"}});
     }
     bool finds(std::size_t sentinel, Role role) {
         EXPECT_TRUE(choice.wants_role(listed(sentinel), now)) << sentinel;

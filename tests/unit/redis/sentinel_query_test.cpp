@@ -1,12 +1,14 @@
 #include <kunci/engine/redis/sentinel/sentinel_query.hpp>
 
+#include "support/trouble_of.hpp"
+
 #include <gtest/gtest.h>
 
+#include <expected>
 #include <initializer_list>
 #include <random>
 #include <string>
 #include <utility>
-#include <variant>
 #include <vector>
 
 namespace kunci::detail::sentinel {
@@ -30,11 +32,11 @@ class QueryToSentinel : public ::testing::Test {
         if (asks("REPLICAS")) query.take(replicas);
         if (asks("SENTINELS")) query.take(peers);
         for (int i = 0; i < 2; ++i) query.take(around);
-        return query.answer() != nullptr ? *query.answer() : Trouble{Errc::no_answer};
+        return query.answer() != nullptr ? *query.answer() : std::unexpected{Trouble{Errc::no_answer}};
     }
     [[nodiscard]] bool asks(const std::string& word) const { return wire.find(word) != std::string::npos; }
     Errc code_for(const Reply& to_master, const Reply& to_address) {
-        return std::get<Trouble>(exchange(to_master, to_address)).code;
+        return test::trouble_of(exchange(to_master, to_address)).code;
     }
 
     SentinelQuery query{"m"};
@@ -56,25 +58,25 @@ TEST_F(QueryToSentinel, asks_for_the_epoch_before_the_address_and_ends_subscribe
 }
 
 TEST_F(QueryToSentinel, takes_the_promoted_replica_from_a_leader_that_still_lists_the_old_master) {
-    const auto report = std::get<Report>(exchange(facts, address));
+    const auto report = exchange(facts, address).value();
     EXPECT_EQ(report.master.text(), "10.0.0.2:7000");
     EXPECT_EQ(report.epoch, 12U);
 }
 
 TEST_F(QueryToSentinel, takes_no_run_id_from_the_leader_of_a_failover) {
     const auto run_id_with = [&](const std::string& flags) {
-        return std::get<Report>(exchange(strings({"runid", "old", "flags", flags}), address)).run_id;
+        return exchange(strings({"runid", "old", "flags", flags}), address).value().run_id;
     };
     EXPECT_EQ(run_id_with("master"), "old");
     EXPECT_EQ(run_id_with("master,failover_in_progress"), "");
 }
 
 TEST_F(QueryToSentinel, gets_its_report_from_a_sentinel_that_forbids_subscribing) {
-    EXPECT_TRUE(std::holds_alternative<Report>(exchange(facts, address, Reply::error("NOPERM no channels"))));
+    EXPECT_TRUE(exchange(facts, address, Reply::error("NOPERM no channels")).has_value());
 }
 
 TEST_F(QueryToSentinel, notices_only_the_events_of_its_own_master) {
-    exchange(facts, address);
+    ASSERT_TRUE(exchange(facts, address).has_value());
     query.take(event("m2 10.0.0.1 6379 10.0.0.2 6379"));
     EXPECT_FALSE(query.has_news());
     query.take(event("m 10.0.0.1 6379 10.0.0.2 6379"));
@@ -85,7 +87,7 @@ TEST_F(QueryToSentinel, notices_only_the_events_of_its_own_master) {
     EXPECT_TRUE(query.has_news());
     for (const Reply& each : {Reply::nil(), Reply::nil(), facts, address, Reply::nil(), Reply::nil()})
         query.take(each);
-    EXPECT_TRUE(std::holds_alternative<Report>(*query.answer())) << "an event is no reply";
+    EXPECT_TRUE(query.answer()->has_value()) << "an event is no reply";
 }
 
 TEST_F(QueryToSentinel, tells_the_refusals_apart) {
@@ -104,7 +106,7 @@ TEST_F(QueryToSentinel, has_its_answer_when_the_sentinel_turns_the_connection_aw
     static_cast<void>(query.ask());
     query.take(Reply::error("DENIED Redis is running in protected mode"));
     ASSERT_NE(query.answer(), nullptr);
-    EXPECT_EQ(std::get<Trouble>(*query.answer()).code, Errc::not_permitted);
+    EXPECT_EQ(test::trouble_of(*query.answer()).code, Errc::not_permitted);
 }
 
 TEST_F(QueryToSentinel, refuses_what_is_no_address_and_no_epoch) {
@@ -119,12 +121,12 @@ TEST_F(QueryToSentinel, refuses_what_is_no_address_and_no_epoch) {
 TEST_F(QueryToSentinel, gets_a_report_without_an_epoch_from_a_service_that_only_imitates_sentinel) {
     id = replicas = peers = Reply::error("ERR unknown sentinel subcommand");
     for (const Reply& description : {strings({"name", "m"}), id}) {
-        const auto report = std::get<Report>(exchange(description, address));
+        const auto report = exchange(description, address).value();
         EXPECT_EQ(report.master.text(), "10.0.0.2:7000");
         EXPECT_FALSE(report.epoch);
     }
     for (int i = 0; i < 20; ++i) {
-        exchange(id, address);
+        ASSERT_TRUE(exchange(id, address).has_value());
         ASSERT_FALSE(asks("MYID") || asks("REPLICAS") || asks("SENTINELS"))
             << "each refusal fills the ACL log";
     }
@@ -133,7 +135,7 @@ TEST_F(QueryToSentinel, gets_a_report_without_an_epoch_from_a_service_that_only_
 TEST_F(QueryToSentinel, asks_for_the_lists_at_first_after_a_change_and_every_tenth_time) {
     int lists = 0;
     for (int i = 0; i < 15; ++i) {
-        const auto report = std::get<Report>(exchange(facts, address));
+        const auto report = exchange(facts, address).value();
         ASSERT_EQ(report.replicas, (std::vector<HostAndPort>{{"10.0.0.3", 7000}}));
         ASSERT_TRUE(report.id == "me" && report.peers.at(0).id == "peer" && report.peers.at(0).is_down);
         ASSERT_FALSE(query.has_news());
@@ -141,9 +143,9 @@ TEST_F(QueryToSentinel, asks_for_the_lists_at_first_after_a_change_and_every_ten
     }
     EXPECT_EQ(lists, 2);
     const Reply changed = strings({"num-other-sentinels", "3"});
-    exchange(changed, address);
+    ASSERT_TRUE(exchange(changed, address).has_value());
     EXPECT_TRUE(query.has_news());
-    EXPECT_EQ(std::get<Report>(exchange(changed, strings({"new", "1"}))).former.text(), "10.0.0.2:7000");
+    EXPECT_EQ(exchange(changed, strings({"new", "1"})).value().former.text(), "10.0.0.2:7000");
     EXPECT_TRUE(asks("SENTINELS") && !query.has_news());
 }
 
@@ -155,7 +157,7 @@ TEST_F(QueryToSentinel, reports_no_other_master_whatever_comes_in_whatever_order
     for (int round = 0; round < 5000; ++round) {
         static_cast<void>(query.ask());
         while (query.answer() == nullptr) query.take(pieces[random() % pieces.size()]);
-        if (const auto* report = std::get_if<Report>(query.answer())) {
+        if (const Answer& report = *query.answer()) {
             ASSERT_EQ(report->master.text(), "10.0.0.2:7000");
             ASSERT_EQ(report->epoch.value_or(12), 12U);
             ++reports;

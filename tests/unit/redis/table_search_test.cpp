@@ -6,6 +6,7 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <expected>
 #include <map>
 #include <optional>
 #include <set>
@@ -34,8 +35,9 @@ class TableSearchTest : public ::testing::Test {
     ModelSearch client(std::string_view seeds) {
         return {
             seeds, [this](char node) {
+                const Trouble refused{Errc::connection_refused, "refused"};
                 const auto found = answers_.find(node);
-                return found != answers_.end() ? found->second : Trouble{Errc::connection_refused, "refused"};
+                return found != answers_.end() ? found->second : std::unexpected{refused};
             }};
     }
     /// Returns a client that has had its table for a while.
@@ -62,7 +64,7 @@ class TableSearchTest : public ::testing::Test {
 
 TEST_F(TableSearchTest, tries_each_seed_at_once_and_gives_the_last_one_more_time) {
     let("x", std::nullopt);
-    let("y", Trouble{Errc::wrong_password, "WRONGPASS"});
+    let("y", std::unexpected{Trouble{Errc::wrong_password, "WRONGPASS"}});
     let("z", std::nullopt);
     ModelSearch model = client("xyz");
     const TimePoint begun = model.now;
@@ -150,8 +152,9 @@ TEST_F(TableSearchTest, lets_the_only_node_of_a_cluster_win_no_tie_by_its_second
 
 TEST_F(TableSearchTest, finds_the_address_of_a_name_that_leads_to_its_cluster_whatever_the_first_one_is) {
     const std::vector<std::optional<cluster::Answer>> first_answers{
-        Trouble{Errc::cluster_down, "not joined"}, Trouble{Errc::loading, "LOADING"},
-        Trouble{Errc::misconfigured, "no cluster"}, layout_of("X"), std::nullopt};
+        std::unexpected{Trouble{Errc::cluster_down, "not joined"}},
+        std::unexpected{Trouble{Errc::loading, "LOADING"}},
+        std::unexpected{Trouble{Errc::misconfigured, "no cluster"}}, layout_of("X"), std::nullopt};
     for (const auto& answer : first_answers) {
         let("x", answer);
         ModelSearch model = client("");

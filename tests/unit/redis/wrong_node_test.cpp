@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <expected>
 #include <optional>
 #include <random>
 #include <string>
@@ -81,9 +82,9 @@ class History {
     }
 
     [[nodiscard]] std::optional<cluster::Answer> answer_of(char node, TimePoint now) {
-        if (node == 'Z') return kunci::detail::Trouble{};
+        if (node == 'Z') return std::unexpected{kunci::detail::Trouble{}};
         if (node != wrong_) return state_at(now).layout;
-        if (flaw_ == Flaw::dead) return kunci::detail::Trouble{};
+        if (flaw_ == Flaw::dead) return std::unexpected{kunci::detail::Trouble{}};
         if (flaw_ == Flaw::hung) return std::nullopt;
         if (flaw_ == Flaw::stale) return states_.front().layout;
         if (flaw_ == Flaw::foreign) return layout_of("X Y Z");

@@ -8,6 +8,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <random>
 #include <string>
 
@@ -87,7 +88,7 @@ class History {
 
     [[nodiscard]] Answer answer_of(std::size_t sentinel) const {
         if (sentinel != wrong_) return report_of(sentinel, now_ >= knows_at_.at(sentinel) ? truth_ : before_);
-        if (flaw_ == Flaw::dead) return Trouble{};
+        if (flaw_ == Flaw::dead) return std::unexpected{Trouble{}};
         if (flaw_ == Flaw::stale) return report_of(sentinel, {server(0), 0});
         if (flaw_ == Flaw::lying) return report_of(sentinel, lie_);
         return Report{server(3), flaw_ == Flaw::foreign ? 99 : 0, "stranger"};
@@ -108,7 +109,7 @@ class History {
             const bool wants_role = client.choice.wants_role(sentinel, now_);
             decide();
             if (!wants_role) continue;
-            const HostAndPort& named = std::get<Report>(answer).master;
+            const HostAndPort& named = answer.value().master;
             client.choice.note_role(named, is_master(named) ? Role::master : Role::replica);
             decide();
         }

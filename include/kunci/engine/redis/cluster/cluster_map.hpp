@@ -37,7 +37,6 @@
 #include <system_error>
 #include <thread>
 #include <utility>
-#include <variant>
 #include <vector>
 
 namespace kunci::detail::redis {
@@ -146,10 +145,9 @@ class ClusterMap {
                                              const Limit& limit) const {
         const cluster::Answer answer =
             ask_for_table(session, connector, target_.url.host, seems_foreign_, limit);
-        const auto* layout = std::get_if<cluster::Layout>(&answer);
-        if (layout != nullptr && !seems_foreign_(*layout)) return std::nullopt;
-        Trouble trouble{Errc::cluster_down, "a node of another cluster has this address"};
-        if (layout == nullptr) trouble = std::get<Trouble>(answer);
+        if (answer && !seems_foreign_(*answer)) return std::nullopt;
+        Trouble trouble =
+            answer.error_or(Trouble{Errc::cluster_down, "a node of another cluster has this address"});
         if (trouble.code == Errc::no_answer) trouble.code = Errc::connect_timeout;
         if (group_of(trouble.code) == Errc::maybe_executed) trouble.code = Errc::unreachable;
         // A server that is no node of a cluster has taken the address, and the cluster may yet replace that master.

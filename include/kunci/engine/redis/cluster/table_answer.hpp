@@ -11,11 +11,12 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <expected>
 #include <optional>
 #include <set>
 #include <string>
 #include <string_view>
-#include <variant>
+#include <utility>
 #include <vector>
 
 namespace kunci::detail::cluster {
@@ -25,7 +26,7 @@ inline constexpr std::size_t most_masters = 2000;
 inline constexpr std::size_t most_nodes = 8000;
 
 /// What has come of asking one node for the table. A layout has a master with an address.
-using Answer = std::variant<Layout, Trouble>;
+using Answer = std::expected<Layout, Trouble>;
 
 [[nodiscard]] inline Trouble trouble_in(const std::string& error) {
     const std::string text{without_arguments(error)};
@@ -52,10 +53,13 @@ using Answer = std::variant<Layout, Trouble>;
 
 /// Interprets the reply to CLUSTER SLOTS. `asked_host`: see `announced_address`.
 [[nodiscard]] inline Answer answer_in(const Reply& reply, std::string_view asked_host) {
-    if (reply.is(Reply::Kind::error)) return trouble_in(reply.text());
+    const auto fail = [](Errc code, std::string why) {
+        return std::unexpected{Trouble{code, std::move(why)}};
+    };
+    if (reply.is(Reply::Kind::error)) return std::unexpected{trouble_in(reply.text())};
     const std::optional<std::vector<SlotRange>> ranges = parse_slots(reply, asked_host);
-    if (!ranges) return Trouble{Errc::misconfigured, "its reply to CLUSTER SLOTS is malformed"};
-    if (ranges->empty()) return Trouble{Errc::cluster_down, "it knows no master that has a slot"};
+    if (!ranges) return fail(Errc::misconfigured, "its reply to CLUSTER SLOTS is malformed");
+    if (ranges->empty()) return fail(Errc::cluster_down, "it knows no master that has a slot");
     Layout layout{*ranges};
     std::size_t masters = 0;
     bool has_address = false;
@@ -64,14 +68,13 @@ using Answer = std::variant<Layout, Trouble>;
         has_address |= each.is_master() && each.node.has_address();
     }
     if (masters > most_masters || layout.members.size() > most_nodes) {
-        return Trouble{Errc::misconfigured, "its table has more than " + std::to_string(most_masters) +
-                                                " masters or " + std::to_string(most_nodes) + " nodes"};
+        return fail(Errc::misconfigured, "its table has more than " + std::to_string(most_masters) +
+                                             " masters or " + std::to_string(most_nodes) + " nodes");
     }
     if (!has_address) {
-        return Trouble{
-            Errc::cluster_down,
-            "it gives no address for any master (if cluster-preferred-endpoint-type is hostname, each "
-            "node needs cluster-announce-hostname)"};
+        return fail(Errc::cluster_down,
+                    "it gives no address for any master (if cluster-preferred-endpoint-type is hostname, "
+                    "each node needs cluster-announce-hostname)");
     }
     return layout;
 }

@@ -18,13 +18,13 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <expected>
 #include <functional>
 #include <list>
 #include <memory>
 #include <optional>
 #include <string_view>
 #include <utility>
-#include <variant>
 
 namespace kunci::detail::redis {
 
@@ -47,12 +47,11 @@ using SeemsForeign = std::function<bool(const cluster::Layout&)>;
         session.limit_replies(large_reply_limit);
         return trouble;
     };
-    if (auto trouble = ask("SLOTS")) return *std::move(trouble);
+    if (auto trouble = ask("SLOTS")) return std::unexpected{*std::move(trouble)};
     cluster::Answer answer = cluster::answer_in(reply, asked_host);
-    auto* layout = std::get_if<cluster::Layout>(&answer);
-    if (layout == nullptr || !seems_foreign(*layout)) return answer;
-    if (auto trouble = ask("NODES")) return *std::move(trouble);
-    layout->further_ids = cluster::node_ids_in(reply);
+    if (!answer || !seems_foreign(*answer)) return answer;
+    if (auto trouble = ask("NODES")) return std::unexpected{*std::move(trouble)};
+    answer->further_ids = cluster::node_ids_in(reply);
     return answer;
 }
 
@@ -71,16 +70,16 @@ class TableLink {
         const TimePoint begun = asked.at = SteadyClock::now();
         close_unused(begun);
         if (begun < asked.backoff.retry_at())
-            return Trouble{Errc::connect_timeout, "no answer in time to the last question"};
+            return std::unexpected{Trouble{Errc::connect_timeout, "no answer in time to the last question"}};
         // A session that has input was closed by the server.
         if (asked.session && wait_ready(asked.session->fd(), POLLIN, TimePoint::min()) != 0)
             asked.session.reset();
         const TimePoint reached_before = asked.connector.began_at();
         const auto trouble = asked.session ? std::nullopt : asked.connector.dial(node, asked.session, limit);
         cluster::Answer answer =
-            trouble ? *trouble
+            trouble ? std::unexpected{*trouble}
                     : ask_for_table(*asked.session, asked.connector, node.name(), seems_foreign, limit);
-        if (!std::holds_alternative<Trouble>(answer)) {
+        if (answer) {
             asked.backoff.succeeded();
             return answer;
         }

@@ -17,7 +17,6 @@
 #include <optional>
 #include <string>
 #include <utility>
-#include <variant>
 #include <vector>
 
 namespace kunci::detail::cluster {
@@ -97,10 +96,9 @@ class TableSearch {
 
     void note(Answer answer, TimePoint now) {
         if (!round_) return;
-        Layout* layout = std::get_if<Layout>(&answer);
-        if (layout == nullptr) {
+        if (!answer) {
             order_.note_failure(asked_.address, now);
-            return round_->note_failure(asked_, std::get<Trouble>(std::move(answer)));
+            return round_->note_failure(asked_, std::move(answer).error());
         }
         const Duration took = now - asked_at_;
         if (!round_->has_table()) {
@@ -108,10 +106,10 @@ class TableSearch {
             if (!has_table_) round_->ends_at = now + std::max(grace, std::min(8 * took, longest_timeout));
         }
         const bool knows_cluster = !layout_.spans.empty();
-        if (knows_cluster && layout->is_same_cluster(layout_))
-            return round_->note_ours(asked_, std::move(*layout));
+        if (knows_cluster && answer->is_same_cluster(layout_))
+            return round_->note_ours(asked_, *std::move(answer));
         if (knows_cluster) order_.note_failure(asked_.address, now);
-        round_->note_other(asked_, std::move(*layout));
+        round_->note_other(asked_, *std::move(answer));
     }
 
     /// How many rounds have ended with a table, and without one.

@@ -6,9 +6,9 @@
 #include <kunci/time.hpp>
 
 #include <cstdint>
+#include <expected>
 #include <optional>
 #include <string>
-#include <variant>
 #include <vector>
 
 namespace kunci::detail::sentinel {
@@ -34,7 +34,7 @@ struct Report {
 };
 
 /// What came of asking one sentinel.
-using Answer = std::variant<Report, Trouble>;
+using Answer = std::expected<Report, Trouble>;
 
 /// What the server that a sentinel names has said of itself. A master is `proven` if it has the run ID that the
 /// sentinel gives. If it has another, the sentinel's master is `silent` at that address.

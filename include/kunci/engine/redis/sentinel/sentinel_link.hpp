@@ -22,12 +22,12 @@
 #include <chrono>
 #include <cstddef>
 #include <exception>
+#include <expected>
 #include <memory>
 #include <optional>
 #include <stop_token>
 #include <thread>
 #include <utility>
-#include <variant>
 #include <vector>
 
 namespace kunci::detail::redis {
@@ -136,7 +136,7 @@ class SentinelLink {
         const Duration extra = Connector::extra_time(target_.of_sentinels());
         if (auto trouble = connector_.dial(contact_, session, {asked_at_ + timeout, &stop}, extra)) {
             if (trouble->code == Errc::password_required) trouble = sentinel::missing_password();
-            owner_.on_answer(contact_, *std::move(trouble));
+            owner_.on_answer(contact_, std::unexpected{*std::move(trouble)});
             return;
         }
         session->limit_replies(largest_reply);
@@ -146,13 +146,12 @@ class SentinelLink {
             note_asking();
             const sentinel::Answer answer = ask(*session, query, {asked_at_ + timeout, &stop});
             const bool wants_role = owner_.on_answer(contact_, answer);
-            const auto* report = std::get_if<sentinel::Report>(&answer);
-            if (report == nullptr) return;
+            if (!answer) return;
             rest_ = {};
             // The probe needs several round trips, and the question has just measured one.
             const Deadline until = asked_at_ + std::chrono::seconds{1} + 5 * (SteadyClock::now() - asked_at_);
-            if (const auto role = wants_role ? probe.role_of(*report, {until, &stop}) : std::nullopt)
-                owner_.on_role(report->master, *role);
+            if (const auto role = wants_role ? probe.role_of(*answer, {until, &stop}) : std::nullopt)
+                owner_.on_role(answer->master, *role);
         } while (listen(*session, query));
         is_wanted_ = true;  // an event may be lost with the connection
     }
@@ -164,7 +163,7 @@ class SentinelLink {
                 return query.answer() != nullptr;
             });
         const sentinel::Answer* answer = query.answer();
-        return answer != nullptr ? *answer : trouble.value_or(Trouble{});
+        return answer != nullptr ? *answer : std::unexpected{trouble.value_or(Trouble{})};
     }
 
     /// Waits until the next question is due. Returns false if the connection has ended, or must end.
@@ -174,7 +173,7 @@ class SentinelLink {
             std::vector<Reply> replies;
             if (session.receive(replies)) return false;
             for (const Reply& each : replies) query.take(each);
-            if (std::get_if<Trouble>(query.answer()) != nullptr) return false;
+            if (query.answer() != nullptr && !query.answer()->has_value()) return false;
         }
         return !stop_.stop_requested();
     }

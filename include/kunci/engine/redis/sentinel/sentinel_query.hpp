@@ -11,11 +11,11 @@
 
 #include <array>
 #include <cstddef>
+#include <expected>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
-#include <variant>
 #include <vector>
 
 namespace kunci::detail::sentinel {
@@ -148,7 +148,7 @@ class SentinelQuery {
 
     /// Keeps the first reason.
     void fail(Trouble trouble) {
-        if (!answer_ || std::holds_alternative<Report>(*answer_)) answer_ = std::move(trouble);
+        if (!answer_ || answer_->has_value()) answer_ = std::unexpected{std::move(trouble)};
     }
     void fail(Errc code, std::string why) { fail(Trouble{code, std::move(why)}); }
 

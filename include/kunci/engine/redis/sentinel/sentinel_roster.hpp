@@ -11,10 +11,10 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <expected>
 #include <optional>
 #include <string>
 #include <utility>
-#include <variant>
 #include <vector>
 
 namespace kunci::detail::sentinel {
@@ -29,15 +29,14 @@ class SentinelRoster {
     static constexpr Duration reports_last = std::chrono::milliseconds{4500};
 
     struct Member {
-        [[nodiscard]] const Report* report() const { return std::get_if<Report>(&answer); }
-        [[nodiscard]] const Trouble* trouble() const { return std::get_if<Trouble>(&answer); }
+        [[nodiscard]] const Report* report() const { return answer ? &*answer : nullptr; }
         [[nodiscard]] bool names(const HostAndPort& server) const {
             return report() != nullptr && report()->master == server;
         }
 
         Contact contact;
         std::string expected_id = {};  ///< Of a learned one.
-        Answer answer = Trouble{Errc::unreachable, "no answer yet"};
+        Answer answer = std::unexpected{Trouble{Errc::unreachable, "no answer yet"}};
         TimePoint answered_at = TimePoint::min();
         Role role = Role::not_asked;  ///< Of the server that it names.
         bool has_ever_reported = false;
@@ -69,12 +68,10 @@ class SentinelRoster {
     void note(const Contact& sentinel, Answer answer, TimePoint now) {
         const auto member = std::ranges::find(members_, sentinel, &Member::contact);
         if (member == members_.end()) return;
-        const Report* report = std::get_if<Report>(&answer);
-        member->role = report != nullptr ? role_of(report->master) : Role::not_asked;
+        member->role = answer ? role_of(answer->master) : Role::not_asked;
         // Sentinels keep the addresses of dead ones, and other installations reuse these.
-        if (report != nullptr && !sentinel.is_listed() && !report->id.empty() &&
-            report->id != member->expected_id)
-            answer = Trouble{Errc::unreachable, "another sentinel has this address now"};
+        if (answer && !sentinel.is_listed() && !answer->id.empty() && answer->id != member->expected_id)
+            answer = std::unexpected{Trouble{Errc::unreachable, "another sentinel has this address now"}};
         member->answer = std::move(answer);
         member->answered_at = now;
         member->has_ever_reported |= member->report() != nullptr;
@@ -164,8 +161,8 @@ class SentinelRoster {
         std::vector<Errc> codes;
         for (const Trouble& each : hosts_.failures) codes.push_back(each.code);
         for (const Member& each : members_) {
-            if (each.contact.is_listed() && each.answered_at >= since && each.trouble() != nullptr)
-                codes.push_back(each.trouble()->code);
+            if (each.contact.is_listed() && each.answered_at >= since && !each.answer)
+                codes.push_back(each.answer.error().code);
         }
         const std::size_t all = hosts_.contacts.size() + hosts_.failures.size();
         for (const Errc code : codes) {
@@ -192,7 +189,7 @@ class SentinelRoster {
   private:
     [[nodiscard]] static std::string answer_of(const Member& member) {
         const Report* report = member.report();
-        if (report == nullptr) return std::get<Trouble>(member.answer).why;
+        if (report == nullptr) return member.answer.error().why;
         return "it names " + report->master.text() +
                (report->epoch ? " at epoch " + std::to_string(*report->epoch) : "") +
                (member.role == Role::replica ? ", which is a replica" : "");

@@ -108,7 +108,7 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
     bool on_answer(const Contact& sentinel, sentinel::Answer answer) override {
         bool wants_role = false;
         change([&](TimePoint now) {
-            has_trouble_ |= sentinel.is_listed() && std::holds_alternative<Trouble>(answer);
+            has_trouble_ |= sentinel.is_listed() && !answer;
             choice_.note(sentinel, std::move(answer), now);
             wants_role = choice_.wants_role(sentinel, now);
             // The others have answered before there was a dispute.
