@@ -486,9 +486,8 @@ class TlsProbe : public Tls {
         std::vector<redis::Endpoint> own = addresses_of(port_);
         redis::Socket socket = redis::ConnectRace{}.run(own, within(patience), within(patience)).socket;
         const auto find_other = [&](const redis::Limit& /*limit*/) { return addresses_of(other.port()); };
-        std::optional<redis::Stream> stream;
-        return !redis::StreamFactory{redis::Target{url(), trusting("authority")}}.open(
-            std::move(socket), within(patience), true, find_other, stream);
+        redis::StreamFactory streams{redis::Target{url(), trusting("authority")}};
+        return streams.open(std::move(socket), within(patience), true, find_other).has_value();
     }
 
     static void send_alert(int fd) { ScriptedServer::write(fd, "\x15\x03\x03"); }

@@ -231,11 +231,9 @@ class Connector {
             found.push_back(endpoint);  // last, because it may hang
             return found;
         };
-        std::optional<Stream> stream;
         if (target_.url.tls) step_ = Step::tls;
-        if (const auto error =
-                streams_.open(std::move(connected.socket), limit, has_others, find_addresses, stream))
-            return Fault::not_sent(error->code, where_ + error->why);
+        auto stream = streams_.open(std::move(connected.socket), limit, has_others, find_addresses);
+        if (!stream) return Fault::not_sent(stream.error().code, where_ + stream.error().why);
         auto made = std::make_unique<Session>(*std::move(stream));
         std::optional<Fault> fault = target_.options.credentials ? log_in(*made, endpoint, limit)
                                                                  : send_login(login_, *made, endpoint, limit);
@@ -250,11 +248,11 @@ class Connector {
     [[nodiscard]] std::optional<Fault> log_in(Session& session, const Endpoint& endpoint,
                                               const Limit& limit) {
         step_ = Step::credentials;
-        RedisCredentials given;
-        if (std::optional<Fault> fault = credentials_.ask(given, where_, limit)) return fault;
+        auto given = credentials_.ask(where_, limit);
+        if (!given) return std::move(given).error();
         RedisUrl login = target_.url;
-        if (!given.user.empty()) login.user = std::move(given.user);
-        login.password = std::move(given.password);
+        if (!given->user.empty()) login.user = std::move(given->user);
+        login.password = std::move(given->password);
         std::optional<Fault> fault = send_login(Login{login, target_.options}, session, endpoint, limit);
         if (fault) fault->login_may_change = is_refused_login(fault->code);
         return fault;

@@ -11,6 +11,7 @@
 
 #include <atomic>
 #include <chrono>
+#include <expected>
 #include <functional>
 #include <optional>
 #include <string>
@@ -31,14 +32,13 @@ class CredentialSource {
     /// connection.
     ~CredentialSource() { join(); }
 
-    /// Sets `credentials`, or returns a fault whose message starts with `where`.
+    /// Returns the credentials, or a fault whose message starts with `where`.
     ///
     /// A call that exceeds the limit keeps running, and the next attempt uses its result. So slow calls do
     /// not pile up.
-    [[nodiscard]] std::optional<Fault> ask(RedisCredentials& credentials, const std::string& where,
-                                           const Limit& limit) {
+    [[nodiscard]] std::expected<RedisCredentials, Fault> ask(const std::string& where, const Limit& limit) {
         const auto fault = [&](Errc code, const std::string& why) {
-            return Fault::not_sent(code, where + "credentials: " + why);
+            return std::unexpected{Fault::not_sent(code, where + "credentials: " + why)};
         };
         if (has_stale_result()) join();
         try {
@@ -52,8 +52,7 @@ class CredentialSource {
             return fault(Errc::unreachable,
                          "the function threw an exception (its text may hold a secret, and is not shown)");
         }
-        credentials = *std::move(result_);
-        return std::nullopt;
+        return *std::move(result_);
     }
 
   private:

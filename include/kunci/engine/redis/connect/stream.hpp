@@ -5,7 +5,7 @@
 #include <kunci/engine/redis/net/target.hpp>
 #include <kunci/engine/redis/net/tls_mode.hpp>
 
-#include <optional>
+#include <expected>
 #include <stdexcept>
 #include <utility>
 
@@ -30,12 +30,11 @@ class StreamFactory {
         }
     }
 
-    /// Sets `stream`. Never fails in a build without TLS.
-    [[nodiscard]] std::optional<SessionError> open(Socket socket, const Limit& /*limit*/, bool /*has_others*/,
-                                                   const auto& /*find_addresses*/,
-                                                   std::optional<Stream>& stream) const {
-        stream.emplace(std::move(socket));
-        return std::nullopt;
+    /// Never fails in a build without TLS.
+    [[nodiscard]] std::expected<Stream, SessionError> open(Socket socket, const Limit& /*limit*/,
+                                                           bool /*has_others*/,
+                                                           const auto& /*find_addresses*/) const {
+        return socket;
     }
 };
 

@@ -21,6 +21,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <expected>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -65,21 +66,17 @@ class StreamFactory {
         if (target_.url.tls && !target_.is_placeholder) static_cast<void>(context());
     }
 
-    /// Sets `stream`, or returns why the handshake failed. `has_others`: the name has further addresses to try.
+    /// Returns the stream, or why the handshake failed. `has_others`: the name has further addresses to try.
     /// `find_addresses(limit)` returns those that it has now.
     ///
     /// While the handshake gets no answer, probes on new connections ask why. They cost the server next to nothing.
     /// A slow server answers them later than the handshake, which then goes on. One that is answered sooner shows a
     /// Redis without TLS, a connection that is stuck in a proxy, or a better address. It must be much sooner: another
     /// address of the same server has a queue of its own. A probe that is only closed shows nothing.
-    [[nodiscard]] std::optional<SessionError> open(Socket socket, const Limit& limit, bool has_others,
-                                                   const auto& find_addresses,
-                                                   std::optional<Stream>& stream) {
+    [[nodiscard]] std::expected<Stream, SessionError> open(Socket socket, const Limit& limit, bool has_others,
+                                                           const auto& find_addresses) {
         KUNCI_ASSERT(!target_.is_placeholder);
-        if (!target_.url.tls) {
-            stream.emplace(std::move(socket));
-            return std::nullopt;
-        }
+        if (!target_.url.tls) return Stream{std::move(socket)};
         renew_context();
         auto tls = std::make_unique<TlsSocket>(std::move(socket), context());
         const auto next_probe = [&limit] {
@@ -95,17 +92,16 @@ class StreamFactory {
             const TimePoint asked_at = SteadyClock::now();
             const std::string answer = probe_for_tls(std::move(addresses), slice, tls->fd()).value_or("");
             if (!answer.empty() && !begins_tls(answer) && tls->is_silent() && !knows_tls_)
-                return error_without_tls(answer);
+                return std::unexpected{error_without_tls(answer)};
             const TimePoint now = SteadyClock::now();
             const Limit soon_after = limit.or_at(now + 4 * (now - asked_at));
             if (!answer.empty() && may_leave && wait_ready(tls->fd(), POLLIN, soon_after) == 0) break;
             error = tls->handshake(slice);
         }
         if (error && error->code == Errc::no_answer) error->code = Errc::connect_timeout;
-        if (error) return error;
+        if (error) return std::unexpected{*std::move(error)};
         knows_tls_ = true;
-        stream.emplace(std::move(tls));
-        return std::nullopt;
+        return Stream{std::move(tls)};
     }
 
   private:
