@@ -55,7 +55,7 @@ class AddressMap {
         if (side.find_first_of("/@?#,") != std::string::npos) refuse(rule, why);
         try {
             const RedisUrl url = parse_redis_url("redis://" + side);
-            const bool has_port = !side.ends_with(']') && side.find(':') != std::string::npos;
+            const bool has_port = !side.ends_with(']') && side.contains(':');
             return has_port ? HostAndPort{url.host, url.port} : HostAndPort{url.host, any_port};
         } catch (const std::invalid_argument&) {
             refuse(rule, why);

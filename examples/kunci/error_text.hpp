@@ -39,13 +39,13 @@ namespace kunci::command {
 
 /// Whether the message of `error` has `words`, such as a hint of the library.
 [[nodiscard]] inline bool says(const Error& error, std::string_view words) {
-    return text_of(error).find(words) != std::string::npos;
+    return text_of(error).contains(words);
 }
 
 /// Appends `error` to a line of errors, unless it is there already.
 inline void add_error(std::string& line, const Error& error) {
     const std::string text = text_of(error);
-    if (line.find(text) == std::string::npos) line += (line.empty() ? "" : "; ") + text;
+    if (!line.contains(text)) line += (line.empty() ? "" : "; ") + text;
 }
 
 }  // namespace kunci::command

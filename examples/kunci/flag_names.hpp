@@ -28,11 +28,8 @@ inline void replace_phrase(std::string& text, std::string_view phrase, std::stri
 /// True if the library's `message` says that the server's certificate cannot be verified, or refuses a URL that would
 /// skip the check. No code tells that from other failures of TLS, so tests of each case guard the words.
 [[nodiscard]] inline bool is_about_verification(std::string_view message) {
-    const auto says = [message](std::string_view words) {
-        return message.find(words) != std::string_view::npos;
-    };
-    return says("which is not trusted") || says("connect to it by its name") ||
-           says("checks the certificate against");
+    return message.contains("which is not trusted") || message.contains("connect to it by its name") ||
+           message.contains("checks the certificate against");
 }
 
 /// Returns a message of the library with the flags of the command in place of the library's options.
@@ -54,7 +51,7 @@ inline void replace_phrase(std::string& text, std::string_view phrase, std::stri
                     "give the certificates as one file, with --tls-ca-file"}};
     for (const Translation& each : translations) replace_phrase(message, each.of_library, each.of_command);
     // The dangerous flag comes last, and once, however many servers the message is about.
-    if (is_about_verification(message) && message.find(accept_anybody_flag) == std::string::npos) {
+    if (is_about_verification(message) && !message.contains(accept_anybody_flag)) {
         message += "; only if --tls-ca-file and --tls-server-name cannot help, use " +
                    std::string{accept_anybody_flag} +
                    ", which lets anybody on the network pose as the server";

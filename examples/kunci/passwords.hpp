@@ -71,14 +71,14 @@ class PasswordFile {
     /// The password is the one line that is not blank. Blanks alone are a password only if no other line could be.
     [[nodiscard]] Saved read(int flags) const {
         const std::string text = file_.read("a password", flags);
-        Saved saved{as_typed(text), text.size(), text.find('\n') != std::string::npos};
+        Saved saved{as_typed(text), text.size(), text.contains('\n')};
         if (saved.password.empty()) file_.refuse("is empty");
         std::istringstream lines{text};
         std::string line;
         std::size_t skipped = 0;
         while (std::getline(lines, line) && is_blank(line)) skipped += line.size() + 1;
         if (!lines) {
-            if (saved.password.find('\n') != std::string::npos) file_.refuse("has only blank lines");
+            if (saved.password.contains('\n')) file_.refuse("has only blank lines");
             return saved;
         }
         saved = {as_typed(line), text.size() - skipped, !lines.eof()};

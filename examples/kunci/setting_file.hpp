@@ -30,7 +30,7 @@ struct SettingFile {
         if (error == std::errc::file_too_large)
             refuse("is too long for " + content + ": it has more than 64 KiB");
         if (error) refuse("cannot be read: " + error.message() + advice_on_path());
-        if (bytes.find('\0') != std::string::npos) refuse("has a NUL byte; save it as UTF-8");
+        if (bytes.contains('\0')) refuse("has a NUL byte; save it as UTF-8");
         return bytes;
     }
 

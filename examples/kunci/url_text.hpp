@@ -27,7 +27,7 @@ namespace kunci::command {
                                                       "tls",   "ssl",    "sentinel"};
     // A password file is refused if this is true, and a password may look like a host with an option.
     const bool is_dotnet = detail::is_dotnet_string(text) && start_of_named_password(text) < text.size();
-    if (is_dotnet || detail::is_cli_line(text) || detail::has_text(text, "?host[")) return true;
+    if (is_dotnet || detail::is_cli_line(text) || text.contains("?host[")) return true;
     const std::size_t end = text.find("://");
     return end != std::string_view::npos &&
            std::ranges::any_of(schemes, [&](std::string_view each) { return text.find(each) < end; });
@@ -66,7 +66,7 @@ using detail::percent_encoded;
 /// Returns the address as a URL has it. The host may come from a server's reply.
 [[nodiscard]] inline std::string authority_of(const HostAndPort& server) {
     const std::string host = percent_encoded(server.host);
-    const bool is_ipv6 = server.host.find(':') != std::string::npos;
+    const bool is_ipv6 = server.host.contains(':');
     return (is_ipv6 ? '[' + host + ']' : host) + ':' + std::to_string(server.port);
 }
 

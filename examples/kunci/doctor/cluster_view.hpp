@@ -34,8 +34,7 @@ using detail::cluster::Layout;
     std::vector<HostAndPort> masters;
     for (const Layout::Span& each : layout.spans) {
         const HostAndPort& master = master_of(layout, each);
-        if (master.port != 0 && std::ranges::find(masters, master) == masters.end())
-            masters.push_back(master);
+        if (master.port != 0 && !std::ranges::contains(masters, master)) masters.push_back(master);
     }
     return masters;
 }

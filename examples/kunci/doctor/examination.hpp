@@ -131,7 +131,7 @@ class Examination {
     [[nodiscard]] std::string advice_on(const Error& error) const {
         if (has_sentinels_) return remedy_for_master(error, "sentinels");
         if (examined_.is_cluster_master()) return remedy_for_master(error, "nodes");
-        if (text_of(error).find("not allowed in cluster mode") != std::string::npos) {
+        if (text_of(error).contains("not allowed in cluster mode")) {
             const RedisUrl url = examined_.url();
             return "this cluster has only db 0: write " +
                    advised_url(url, "+cluster", {{url.is_unix_socket() ? "HOST" : url.host, url.port}});

@@ -54,7 +54,7 @@ namespace kunci::command {
         const Reply reply = examined.ask_apart(probe);
         if (!is_error(reply, "NOPERM")) {
             has_channel = true;
-        } else if (reply.text().find("to run the") != std::string::npos) {
+        } else if (reply.text().contains("to run the")) {
             missing += " +" + std::string{probe.front()};
         }
     }

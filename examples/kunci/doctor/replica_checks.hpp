@@ -18,9 +18,7 @@ namespace kunci::command {
 
 /// Counts the replicas that can acknowledge a write. One that is still loading its data cannot.
 [[nodiscard]] inline std::size_t replicas_online(const Info& info) {
-    const auto is_online = [](const std::string& line) {
-        return line.find("state=online") != std::string::npos;
-    };
+    const auto is_online = [](const std::string& line) { return line.contains("state=online"); };
     return static_cast<std::size_t>(std::ranges::count_if(info.numbered("slave"), is_online));
 }
 

@@ -72,7 +72,7 @@ class RightsCheck {
 
     void note(const std::string& right, const std::string& keys, std::string_view name, const Reply& reply) {
         if (is_error(reply, "NOPERM")) {
-            const bool is_about_keys = !keys.empty() && reply.text().find("to run the") == std::string::npos;
+            const bool is_about_keys = !keys.empty() && !reply.text().contains("to run the");
             refused_.insert(is_about_keys ? keys : right);
             return;
         }

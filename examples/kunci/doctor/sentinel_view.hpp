@@ -48,7 +48,7 @@ struct SentinelView {
     Reply others = Reply::nil();    ///< To SENTINEL SENTINELS.
 
     [[nodiscard]] bool has_flag(std::string_view flag) const {
-        return field_in(state, "flags").find(flag) != std::string::npos;
+        return field_in(state, "flags").contains(flag);
     }
 };
 

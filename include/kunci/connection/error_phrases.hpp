@@ -62,7 +62,7 @@ inline constexpr std::array error_phrases{
 /// Returns the first known phrase that `error` contains, or null if there is none.
 [[nodiscard]] inline const ErrorPhrase* find_phrase(std::string_view error) {
     for (const ErrorPhrase& each : error_phrases) {
-        if (without_arguments(error).find(each.phrase) != std::string_view::npos) return &each;
+        if (without_arguments(error).contains(each.phrase)) return &each;
     }
     return nullptr;
 }

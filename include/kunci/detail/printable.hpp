@@ -39,7 +39,7 @@ namespace kunci::detail {
     constexpr std::string_view hex = "0123456789abcdef";
     std::string safe;
     while (!text.empty()) {
-        const std::size_t size = also.find(text[0]) == std::string_view::npos ? printable_size(text) : 0;
+        const std::size_t size = also.contains(text[0]) ? 0 : printable_size(text);
         const auto byte = static_cast<unsigned char>(text[0]);
         if (size == 0) safe += {'\\', 'x', hex[byte >> 4U], hex[byte & 15U]};
         safe += text.substr(0, size);

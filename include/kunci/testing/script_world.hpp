@@ -63,7 +63,7 @@ class ScriptWorld {
         char* end = nullptr;
         const double number = std::strtod(text.c_str(), &end);
         if (end == text.c_str()) return std::nullopt;
-        while (*end != '\0' && std::string_view{" \t\n\v\f\r"}.find(*end) != std::string_view::npos) ++end;
+        while (*end != '\0' && std::string_view{" \t\n\v\f\r"}.contains(*end)) ++end;
         return *end == '\0' ? Number{number} : std::nullopt;
     }
 

@@ -75,7 +75,7 @@ struct UrlBuilder {
     }
 
     [[gnu::cold]] void doubt(std::string_view why) {
-        if (!has_text(doubts, why)) doubts.append(doubts.empty() ? "" : "; it also ").append(why);
+        if (!doubts.contains(why)) doubts.append(doubts.empty() ? "" : "; it also ").append(why);
     }
 
     /// Notes what the parts leave open, once all are set.

@@ -68,7 +68,7 @@ class Ghosts final : public Network::Observer {
         if (!is_release(command)) return;
         const std::string_view token = token_in(command);
         if (scripts::is_name_of_waiter(token)) return;  // a reservation is short-lived anyway
-        if (released_.find(token) != released_.end()) return;
+        if (released_.contains(token)) return;
         // A client that was paused until just now may have started this release long ago.
         const Duration paused_until = link.machine->paused_until;
         const bool comes_late = paused_until > Duration::zero() &&

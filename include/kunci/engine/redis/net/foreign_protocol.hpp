@@ -28,7 +28,7 @@ inline constexpr std::string_view wants_tls = "a server that wants TLS: should t
     const bool packet = first_bytes.size() > 4 && first_bytes.substr(2, 2) == "\0\0"sv;
     if (packet && (first_bytes[4] == '\x0a' || first_bytes[4] == '\xff')) return "MySQL";
     constexpr std::string_view types_of_replies = "+-:$*_#,(!=%~>|";
-    const bool known = first_bytes.empty() || types_of_replies.find(first_bytes[0]) != std::string_view::npos;
+    const bool known = first_bytes.empty() || types_of_replies.contains(first_bytes[0]);
     return known ? std::string_view{} : "another kind of server";
 }
 

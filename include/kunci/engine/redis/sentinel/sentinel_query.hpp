@@ -53,7 +53,7 @@ class SentinelQuery {
     void take(const Reply& reply) {
         const auto& parts = reply.elements();
         if (parts.size() == 3 && parts[0].text() == "message") {
-            has_news_ |= (' ' + parts[2].text() + ' ').find(' ' + name_ + ' ') != std::string::npos;
+            has_news_ |= (' ' + parts[2].text() + ' ').contains(' ' + name_ + ' ');
             return;
         }
         if (received_ == expected_.size()) return fail(Errc::bad_reply, "it sent a reply without a question");
@@ -109,7 +109,7 @@ class SentinelQuery {
     void take_description(const Reply& reply) {
         if (!read_epoch(reply, report_)) return fail(Errc::bad_reply, "its config-epoch is no number");
         // The leader of a failover gives the run ID of the old master with the address of the new one.
-        const bool is_leader = field_in(reply, "flags").find("failover_in_progress") != std::string::npos;
+        const bool is_leader = field_in(reply, "flags").contains("failover_in_progress");
         report_.run_id = is_leader ? std::string{} : field_in(reply, "runid");
         report_.down_after = down_after_in(reply);
         std::string summary;

@@ -61,7 +61,7 @@ inline constexpr std::size_t longest_list = 256;
     for (const Reply& each : list.elements()) {
         std::optional<HostAndPort> address = address_in(each);
         if (!address || peers.size() == longest_list) continue;
-        const bool is_down = field_in(each, "flags").find("s_down") != std::string::npos;
+        const bool is_down = field_in(each, "flags").contains("s_down");
         peers.push_back({*std::move(address), field_in(each, "runid"), is_down});
     }
     return peers;
