@@ -76,17 +76,12 @@ class MaybeResult : public std::optional<Value>, detail::SecondBase<Value> {
         : Optional{std::in_place, std::forward<Returned>(returned)} {}
 
     /// Returns what the work has returned, or `otherwise` if it has not run.
-    template <typename Other = Value>
-    [[nodiscard]] Value value_or(Other&& otherwise) const& {
-        return MaybeResult{*this}.value_or(std::forward<Other>(otherwise));
-    }
-    /// Returns what the work has returned, or `otherwise` if it has not run.
-    template <typename Other = Value>
-    [[nodiscard]] Value value_or(Other&& otherwise) && {
+    template <typename Other = Value, typename Self>
+    [[nodiscard]] Value value_or(this Self&& self, Other&& otherwise) {
         static_assert(detail::has_false<Value> || !std::is_same_v<std::remove_cvref_t<Other>, bool>,
                       "kunci: the work returns no bool, and false would become a value of its type; test "
                       "result.has_value(), and then *result");
-        return static_cast<Optional&&>(*this).value_or(std::forward<Other>(otherwise));
+        return std::forward<Self>(self).Optional::value_or(std::forward<Other>(otherwise));
     }
 
     /// Like `std::optional::transform`, but returns a `MaybeResult` if the new value can be true or false.

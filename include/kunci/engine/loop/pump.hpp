@@ -171,10 +171,8 @@ class TaskRunner final : Runner {
     TaskRunner(RunQueue& queue, Commands& commands, const Clock& clock, Arguments&&... arguments)
         : Runner{queue}, pump_{commands, *this}, task_{pump_, clock, std::forward<Arguments>(arguments)...} {}
 
-    Task* operator->() { return &task_; }
-    Task& operator*() { return task_; }
-    const Task* operator->() const { return &task_; }
-    const Task& operator*() const { return task_; }
+    auto* operator->(this auto& self) { return &self.task_; }
+    auto& operator*(this auto& self) { return self.task_; }
 
   private:
     TimePoint step() override { return task_.advance().value_or(TimePoint::max()); }

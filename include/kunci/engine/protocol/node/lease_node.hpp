@@ -203,12 +203,13 @@ class LeaseNodes {
     explicit LeaseNodes(std::size_t size) : many_(size > 1 ? size : 0) {}
 
     [[nodiscard]] std::size_t size() const noexcept { return many_.empty() ? 1 : many_.size(); }
-    [[nodiscard]] LeaseNode* begin() noexcept { return many_.empty() ? &one_ : many_.data(); }
-    [[nodiscard]] LeaseNode* end() noexcept { return begin() + size(); }
-    [[nodiscard]] const LeaseNode* begin() const noexcept { return many_.empty() ? &one_ : many_.data(); }
-    [[nodiscard]] const LeaseNode* end() const noexcept { return begin() + size(); }
-    [[nodiscard]] LeaseNode& operator[](std::size_t index) noexcept { return begin()[index]; }
-    [[nodiscard]] const LeaseNode& operator[](std::size_t index) const noexcept { return begin()[index]; }
+    [[nodiscard]] auto* begin(this auto& self) noexcept {
+        return self.many_.empty() ? &self.one_ : self.many_.data();
+    }
+    [[nodiscard]] auto* end(this auto& self) noexcept { return self.begin() + self.size(); }
+    [[nodiscard]] auto& operator[](this auto& self, std::size_t index) noexcept {
+        return self.begin()[index];
+    }
     [[nodiscard]] const LeaseNode& front() const noexcept { return *begin(); }
 
   private:

@@ -25,8 +25,7 @@ class Route {
     Route(const Target& target, MasterFinder* finder)
         : target_{target}, finder_{finder}, connector_{target} {}
 
-    [[nodiscard]] Connector& connector() noexcept { return connector_; }
-    [[nodiscard]] const Connector& connector() const noexcept { return connector_; }
+    [[nodiscard]] auto& connector(this auto& self) noexcept { return self.connector_; }
     [[nodiscard]] bool has_finder() const noexcept { return finder_ != nullptr; }
 
     /// Like `Connector::connect()`. A failover ends the attempt early, because the old master may hang.
