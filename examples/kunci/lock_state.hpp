@@ -19,6 +19,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <format>
 #include <iterator>
 #include <optional>
 #include <span>
@@ -160,8 +161,8 @@ inline void note_running(LastRuns& runs, const LockStatus& lock, const History& 
         if (!lock.is_in_use()) {
             lock = std::move(meant);
         } else if (meant.on_servers > 0) {
-            say("a lock is really named " + lock.key + "; for the lock " + *shorter +
-                ", which is taken, say " + *shorter);
+            say(std::format("a lock is really named {0}; for the lock {1}, which is taken, say {1}", lock.key,
+                            *shorter));
         }
     }
     return locks;

@@ -11,6 +11,7 @@
 #include "messages.hpp"
 #include "options.hpp"
 
+#include <format>
 #include <optional>
 #include <stdexcept>
 #include <string>
@@ -67,8 +68,8 @@ template <typename Number>
     return {"N", [&target, least, most](const std::string& text) {
                 const std::optional<int> number = detail::whole_number<int>(text);
                 if (!number || *number < least || *number > most) {
-                    throw std::invalid_argument{"it must be a number from " + std::to_string(least) + " to " +
-                                                std::to_string(most) + ", not " + in_quotes(text)};
+                    throw std::invalid_argument{std::format("it must be a number from {} to {}, not {}",
+                                                            least, most, in_quotes(text))};
                 }
                 target = static_cast<Number>(*number);
             }};

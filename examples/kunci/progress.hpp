@@ -8,6 +8,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <format>
 #include <string>
 #include <string_view>
 
@@ -34,7 +35,7 @@ class ProgressLine {
     }
 
     void show_search(std::size_t keys, std::size_t locks) {
-        show("searched about " + std::to_string(keys) + " keys, found " + std::to_string(locks) + " locks");
+        show(std::format("searched about {} keys, found {} locks", keys, locks));
     }
 
   private:

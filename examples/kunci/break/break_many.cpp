@@ -19,6 +19,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <format>
 #include <iostream>
 #include <span>
 #include <string>
@@ -83,8 +84,9 @@ void name_locks_being_broken(const ServerSet& servers, BreakOptions options) {
     std::vector<std::string> keys;
     for (const LockStatus& each : select_locks(servers, options).locks) keys.push_back(each.key);
     if (keys.empty()) return;
-    say("the notice of an earlier break is still running for " + counted(keys.size(), "lock") + ": " +
-        first_few(keys) + "; --label '" + *options.selection.label + "' --notice 0 frees all such locks");
+    say(std::format("the notice of an earlier break is still running for {}: {}; "
+                    "--label '{}' --notice 0 frees all such locks",
+                    counted(keys.size(), "lock"), first_few(keys), *options.selection.label));
 }
 
 /// Says that a selection has found nothing, and why it may not mean what the user thinks.
@@ -156,8 +158,8 @@ void explain_empty_selection(const ServerSet& servers, const BreakOptions& optio
         }
     }
     if (spared.empty()) return text;
-    return text + "spared " + counted(spared.size(), "key") +
-           " of other programs or of --once-per: " + first_few(spared) + '\n';
+    return text + std::format("spared {} of other programs or of --once-per: {}\n",
+                              counted(spared.size(), "key"), first_few(spared));
 }
 
 void print_json(const std::vector<Entry>& entries, const BreakOptions& options) {

@@ -11,6 +11,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <format>
 #include <optional>
 #include <string>
 
@@ -37,15 +38,14 @@ namespace kunci::command {
     }
     if (info["connected_slaves"].empty()) return {Grade::warn, check, "the replicas are not known"};
     const std::size_t online = replicas_online(info);
-    const std::string found =
-        "by " + counted(wanted, "replica") + ", with " + std::to_string(online) + " online";
+    const std::string found = std::format("by {}, with {} online", counted(wanted, "replica"), online);
     if (online > wanted) return {Grade::ok, check, found};
     if (online == wanted) {
         return {Grade::warn, check, found + ": after a failover, or with one down, no lock is granted",
                 "add a replica, or lower --acknowledged-by"};
     }
     return {Grade::bad, check, found + ": no lock is granted, and held locks expire",
-            "bring the replicas back, or use --acknowledged-by " + std::to_string(online) + " until then"};
+            std::format("bring the replicas back, or use --acknowledged-by {} until then", online)};
 }
 
 [[nodiscard]] inline Finding check_lone_master(ExaminedServer& examined, const Info& info) {
@@ -69,8 +69,9 @@ namespace kunci::command {
     }
     const std::string when = in_sync == at_least ? "after a failover, or with one down, " : "";
     return {Grade::warn, check, found + ": " + when + "no lock is granted",
-            "keep more replicas in sync than it asks for, or set min-replicas-to-write " +
-                std::to_string(in_sync == 0 ? 0 : in_sync - 1) + " on the master and on each replica"};
+            std::format("keep more replicas in sync than it asks for, or set min-replicas-to-write {} "
+                        "on the master and on each replica",
+                        in_sync == 0 ? 0 : in_sync - 1)};
 }
 
 }  // namespace kunci::command

@@ -19,6 +19,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <format>
 #include <optional>
 #include <set>
 #include <string>
@@ -103,9 +104,9 @@ class SentinelChecks {
             return {Grade::bad, "master", "no sentinel names a master for " + url_.master_name,
                     "no process that starts now gets a lock"};
         }
-        const std::string found = agreeing_.front().report.master.text() + ", named by " +
-                                  std::to_string(count(agreeing_)) + " of " +
-                                  counted(count(views_), "sentinel") + " (" + addresses(agreeing_) + ')';
+        const std::string found =
+            std::format("{}, named by {} of {} ({})", agreeing_.front().report.master.text(),
+                        count(agreeing_), counted(count(views_), "sentinel"), addresses(agreeing_));
         const auto with_flag = [this](const char* flag) {
             return select(agreeing_, [flag](const SentinelView& each) { return each.has_flag(flag); });
         };
@@ -253,8 +254,9 @@ class SentinelChecks {
             whole_group({view.contact.name(), view.contact.address.port}, view.report.peers, servers_);
         return Finding{
             Grade::warn, "url",
-            "it names " + std::to_string(count(views_)) + " of " + counted(size, "sentinel") +
-                ": a process that starts needs one of these, and only then learns the others",
+            std::format("it names {} of {}: a process that starts needs one of these, "
+                        "and only then learns the others",
+                        count(views_), counted(size, "sentinel")),
             group.size() == size ? "write " + sentinel_url(url_, group, url_.master_name) : "name them all"};
     }
 
