@@ -51,7 +51,7 @@ class DistributedLock : public LockOperations {
     /// The same, with options for the connection. They have the type `C::Options`, such as `HiredisOptions`.
     ///
     ///     kunci::RedisLock locks{url, {.tls_ca_file = "ca.pem"}, {.key_prefix = "shop:"}};
-    template <detail::UrlFor<C> Url, detail::OptionsFor<C> Options = typename detail::OptionsOf<C>::Type>
+    template <detail::UrlFor<C> Url, detail::OptionsFor<C> Options = detail::OptionsOf<C>::Type>
     DistributedLock(const Url& url, const Options& connection, ClientOptions options = ClientOptions())
         : DistributedLock{C(url, connection), std::move(options)} {}
 
@@ -67,7 +67,7 @@ class DistributedLock : public LockOperations {
     DistributedLock& operator=(DistributedLock&&) noexcept = default;
 
     /// \private
-    template <typename Same = C, typename = typename Same::Options>
+    template <typename Same = C, typename = Same::Options>
     KUNCI_REFUSED_OPTIONS DistributedLock(const detail::OneUrl&, detail::AnyOptions, detail::AnyOptions = {});
     /// \private
     template <typename = void>

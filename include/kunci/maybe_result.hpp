@@ -178,7 +178,7 @@ struct OutcomeOfWork<void> {
 
 /// Whether the work has run, with its value if it has one.
 template <typename Value>
-using WorkOutcome = typename OutcomeOfWork<Value>::Type;
+using WorkOutcome = OutcomeOfWork<Value>::Type;
 
 }  // namespace detail
 

@@ -59,7 +59,7 @@ class Redlock : public LockOperations {
     /// The same, with options for each connection. They have the type `C::Options`, such as `HiredisOptions`.
     ///
     ///     kunci::Redlock locks{urls, {.min_uptime = 30s}};
-    template <detail::OptionsFor<C> Options = typename detail::OptionsOf<C>::Type>
+    template <detail::OptionsFor<C> Options = detail::OptionsOf<C>::Type>
     Redlock(const std::vector<std::string>& urls, const Options& connection,
             ClientOptions options = ClientOptions())
         : Redlock{detail::connections_to<C>(urls, connection), std::move(options)} {}

@@ -88,7 +88,7 @@ struct Descriptor {
 /// the poller and the connection.
 template <typename C>
 concept PollableConnection = Connection<C> && std::constructible_from<typename C::Poller, C&> &&
-    requires(typename C::Poller& poller, const Command& command, Deadline deadline, std::uint64_t tag,
+    requires(C::Poller& poller, const Command& command, Deadline deadline, std::uint64_t tag,
              std::vector<Descriptor>& descriptors, std::string_view channel) {
     poller.submit(command, deadline, tag);
     poller.withdraw(tag);

@@ -34,7 +34,7 @@ requires requires {
     typename C::Options;
 }
 struct OptionsOf<C> {
-    using Type = typename C::Options;
+    using Type = C::Options;
 };
 
 /// The type of the options that a `C` takes behind its URL.

@@ -21,7 +21,7 @@ namespace kunci {
 namespace detail::asio {
 
 template <typename Net, EventLoopConnection C>
-[[nodiscard]] typename AsioClient<Net>::Handle make_client(const typename Net::Executor& executor,
+[[nodiscard]] AsioClient<Net>::Handle make_client(const typename Net::Executor& executor,
                                                            std::vector<C> connections, bool is_quorum,
                                                            ClientOptions options) {
     std::unique_ptr<Nodes> nodes;
@@ -62,7 +62,7 @@ class BasicAsyncDistributedLock : public BasicAsyncLockOperations<Net> {
     /// Creates a client that owns `connection`. Sends nothing to the server. Throws `std::invalid_argument` if an
     /// option is invalid.
     template <EventLoopConnection C>
-    BasicAsyncDistributedLock(const typename Net::Executor& executor, C connection,
+    BasicAsyncDistributedLock(const Net::Executor& executor, C connection,
                               ClientOptions options = ClientOptions())
         : BasicAsyncLockOperations<Net>{detail::asio::make_client<Net>(
               executor, detail::asio::only(std::move(connection)), false, std::move(options))} {}
@@ -70,7 +70,7 @@ class BasicAsyncDistributedLock : public BasicAsyncLockOperations<Net> {
     /// Creates a client for the server at `url`. Include hiredis.hpp for this. Sends nothing to the server. Throws
     /// `std::invalid_argument` if the URL or an option is invalid.
     template <typename Options = HiredisOptions>
-    BasicAsyncDistributedLock(const typename Net::Executor& executor, detail::OneUrl&& url,
+    BasicAsyncDistributedLock(const Net::Executor& executor, detail::OneUrl&& url,
                               ClientOptions options = ClientOptions())
         : BasicAsyncDistributedLock{executor, std::move(url), Options(), std::move(options)} {}
 
@@ -78,18 +78,18 @@ class BasicAsyncDistributedLock : public BasicAsyncLockOperations<Net> {
     ///
     ///     kunci::AsyncDistributedLock locks{executor, url, {.tls_ca_file = "ca.pem"}, {.key_prefix = "shop:"}};
     template <std::same_as<HiredisOptions> Options = HiredisOptions>
-    BasicAsyncDistributedLock(const typename Net::Executor& executor, detail::OneUrl&& url,
+    BasicAsyncDistributedLock(const Net::Executor& executor, detail::OneUrl&& url,
                               const Options& connection, ClientOptions options = ClientOptions())
         : BasicAsyncLockOperations<Net>{detail::asio::make_client<Net>(
               executor, detail::connections_from({url.text}, connection), false, std::move(options))} {}
 
     /// \private
     template <typename = void>
-    KUNCI_REFUSED_OPTIONS BasicAsyncDistributedLock(const typename Net::Executor&, const detail::OneUrl&,
+    KUNCI_REFUSED_OPTIONS BasicAsyncDistributedLock(const Net::Executor&, const detail::OneUrl&,
                                                     detail::AnyOptions, detail::AnyOptions = {});
     /// \private
     template <EventLoopConnection C, std::same_as<detail::AnyOptions> Options = detail::AnyOptions>
-    KUNCI_REFUSED_OPTIONS BasicAsyncDistributedLock(const typename Net::Executor&, C, Options);
+    KUNCI_REFUSED_OPTIONS BasicAsyncDistributedLock(const Net::Executor&, C, Options);
 };
 
 /// A lock client for several independent Redis servers, on an Asio executor. Its name in a program is
@@ -100,7 +100,7 @@ class BasicAsyncRedlock : public BasicAsyncLockOperations<Net> {
     /// Creates a client that owns one connection to each server. Sends nothing. Throws like the constructor of
     /// `Redlock`.
     template <EventLoopConnection C>
-    BasicAsyncRedlock(const typename Net::Executor& executor, std::vector<C> servers,
+    BasicAsyncRedlock(const Net::Executor& executor, std::vector<C> servers,
                       ClientOptions options = ClientOptions())
         : BasicAsyncLockOperations<Net>{
               detail::asio::make_client<Net>(executor, std::move(servers), true, std::move(options))} {}
@@ -109,7 +109,7 @@ class BasicAsyncRedlock : public BasicAsyncLockOperations<Net> {
     /// hiredis.hpp for this. Sends nothing. Throws `std::invalid_argument` if a URL or an option is invalid, or unless
     /// the number of servers is odd and from 3 to 31.
     template <typename Options = HiredisOptions>
-    BasicAsyncRedlock(const typename Net::Executor& executor, detail::Urls&& urls,
+    BasicAsyncRedlock(const Net::Executor& executor, detail::Urls&& urls,
                       ClientOptions options = ClientOptions())
         : BasicAsyncRedlock{executor, detail::connections_from(urls.all, Options()), std::move(options)} {}
 
@@ -117,13 +117,13 @@ class BasicAsyncRedlock : public BasicAsyncLockOperations<Net> {
     ///
     ///     kunci::AsyncRedlock locks{executor, urls, {.min_uptime = 30s}};
     template <std::same_as<HiredisOptions> Options = HiredisOptions>
-    BasicAsyncRedlock(const typename Net::Executor& executor, detail::Urls&& urls, const Options& connection,
+    BasicAsyncRedlock(const Net::Executor& executor, detail::Urls&& urls, const Options& connection,
                       ClientOptions options = ClientOptions())
         : BasicAsyncRedlock{executor, detail::connections_from(urls.all, connection), std::move(options)} {}
 
     /// \private
     template <typename = void>
-    KUNCI_REFUSED_OPTIONS BasicAsyncRedlock(const typename Net::Executor&, const detail::Urls&,
+    KUNCI_REFUSED_OPTIONS BasicAsyncRedlock(const Net::Executor&, const detail::Urls&,
                                             detail::AnyOptions, detail::AnyOptions = {});
 };
 

@@ -91,7 +91,7 @@ class KUNCI_KEEP_IF_AWAITED BasicAsyncLockGuard {
   private:
     friend detail::asio::GuardAccess;
 
-    using Handle = typename detail::asio::AsioClient<Net>::Handle;
+    using Handle = detail::asio::AsioClient<Net>::Handle;
     using Tenure = detail::AsyncTenure;
 
     BasicAsyncLockGuard(Handle client, std::shared_ptr<Tenure> tenure)

@@ -27,12 +27,12 @@ struct EndOfTerm {
         return {std::move(result.exception), false};
     }
 
-    typename AsioClient<Net>::Handle client;
+    AsioClient<Net>::Handle client;
 };
 
 /// Runs `work` in one `Scope` after the other, for as long as each ends by a loss.
 template <typename Net, typename Work>
-[[nodiscard]] typename Net::template Awaitable<void> run_terms(typename AsioClient<Net>::Handle client,
+[[nodiscard]] Net::template Awaitable<void> run_terms(typename AsioClient<Net>::Handle client,
                                                                AcquireArguments arguments, Work work) {
     for (bool was_lost = true; was_lost;) {
         // A cancellation may have met the loss. Asio itself would throw only if the caller has not switched that off.

@@ -53,7 +53,7 @@ class BasicAsyncLockOperations {
 
   public:
     /// The type of the executor, Asio's `any_io_executor`.
-    using executor_type = typename Net::Executor;  // NOLINT(readability-identifier-naming): as Asio wants it
+    using executor_type = Net::Executor;  // NOLINT(readability-identifier-naming): as Asio wants it
     /// The type of the guards.
     using Guard = BasicAsyncLockGuard<Net>;
     /// The type of the guards of several keys.
@@ -329,7 +329,7 @@ class BasicAsyncLockOperations {
 
   protected:
     /// \private
-    explicit BasicAsyncLockOperations(typename detail::asio::AsioClient<Net>::Handle client)
+    explicit BasicAsyncLockOperations(detail::asio::AsioClient<Net>::Handle client)
         : client_{std::move(client)} {}
     /// Takes over another client.
     BasicAsyncLockOperations(BasicAsyncLockOperations&&) noexcept = default;
@@ -361,7 +361,7 @@ class BasicAsyncLockOperations {
         return detail::asio::launch<Net>(client_, std::move(operation), std::forward<Token>(token));
     }
 
-    typename detail::asio::AsioClient<Net>::Handle client_;
+    detail::asio::AsioClient<Net>::Handle client_;
 };
 
 }  // namespace kunci

@@ -53,7 +53,7 @@ class KUNCI_KEEP_IF_AWAITED BasicAsyncMultiLockGuard {
   private:
     friend detail::asio::GuardAccess;
 
-    BasicAsyncMultiLockGuard(const typename detail::asio::AsioClient<Net>::Handle& client,
+    BasicAsyncMultiLockGuard(const detail::asio::AsioClient<Net>::Handle& client,
                              std::shared_ptr<detail::AsyncTenure> tenure)
         : all_{detail::asio::GuardAccess::make<BasicAsyncLockGuard<Net>>(client, std::move(tenure))} {}
 

@@ -95,10 +95,10 @@ template <typename Net, typename Value>
 /// shares that state.
 template <typename Net, typename Arguments, typename Work, typename Handler, typename Finish>
 class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Work, Handler, Finish>> {
-    using Handle = typename AsioClient<Net>::Handle;
+    using Handle = AsioClient<Net>::Handle;
     using Guard = GuardFor<Net, Arguments>;
     using Value = ValueOf<Net, Arguments, Work>;
-    using CancellationType = typename Net::CancellationType;
+    using CancellationType = Net::CancellationType;
     static constexpr bool reports_loss = !requires { Finish::hides_loss; };
 
   public:
@@ -174,7 +174,7 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
         if (!has_work_begun_) client_->read([this](auto&) { tenure_->give_up_least_hold(); });
     }
 
-    [[nodiscard]] static typename Net::template Awaitable<void> run_work(Scope& self) {
+    [[nodiscard]] static Net::template Awaitable<void> run_work(Scope& self) {
         if (!self.guard_.held()) co_return;  // the event loop may have been blocked since the grant
         self.has_work_begun_ = true;
         auto work = awaitable_of<Net>(*self.work_, self.guard_);
@@ -208,7 +208,7 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
         if (!has_guard) set_loss_line(LossLine::at_once);
         const bool was_held = has_guard && guard_.held();
         guard_.release(Net::bind_executor(strand_, [self = this->shared_from_this(), was_held](
-                                                       typename Net::ErrorCode error, bool was_ours) {
+                                                       Net::ErrorCode error, bool was_ours) {
             if (was_held && !error && !was_ours) self->note_loss();
             if (error) self->set_loss_line(LossLine::at_once);
             self->end();
@@ -238,7 +238,7 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
     PendingHandler<Net, Handler> handler_;
     Finish finish_;
     const decltype(Net::make_strand(std::declval<typename Net::Executor>())) strand_;
-    typename Net::CancellationSignal signal_;
+    Net::CancellationSignal signal_;
     bool is_cancelled_ = false;
     bool has_work_begun_ = false;
     Guard guard_;

@@ -38,7 +38,7 @@ inline constexpr bool sets_error_code = std::is_same_v<Token, std::error_code&>;
 /// The code for a handler. That of a cancellation must equal `std::errc::operation_canceled`. Boost's
 /// `operation_aborted` does, and is used. That of standalone Asio does not.
 template <typename Net>
-[[nodiscard]] typename Net::ErrorCode error_of(std::error_code error) {
+[[nodiscard]] Net::ErrorCode error_of(std::error_code error) {
     if (!error) return {};
     const bool is_abort = error == Errc::cancelled && Net::aborted() == std::errc::operation_canceled;
     return is_abort ? Net::aborted() : typename Net::ErrorCode{error};
@@ -64,7 +64,7 @@ template <typename Net>
 template <typename Net, typename Operation, typename Handler, typename Finish>
 class Call final : public AsyncCall,
                    public std::enable_shared_from_this<Call<Net, Operation, Handler, Finish>> {
-    using Handle = typename AsioClient<Net>::Handle;
+    using Handle = AsioClient<Net>::Handle;
 
   public:
     /// `throws`: see `AsyncCall`. REQUIRES: `start_if_possible` calls this.
@@ -74,7 +74,7 @@ class Call final : public AsyncCall,
                                                  std::move(finish), throws);
         call->handler_.on_cancel([&] {
             return [weak = std::weak_ptr{call},
-                    host = client->weak_from_this()](typename Net::CancellationType type) {
+                    host = client->weak_from_this()](Net::CancellationType type) {
                 if (!Operation::is_acquire && !allows_effects(type)) return;
                 const auto cancelled = weak.lock();
                 if (!cancelled) return;
@@ -160,7 +160,7 @@ void release_without_handler(AsioClient<Net>& client, const Operation& operation
 /// What all initiations have. Token adapters such as `cancel_after` need the executor for their timers.
 template <typename Net>
 struct InitiationOn {
-    using executor_type = typename Net::Executor;  // NOLINT(readability-identifier-naming): as Asio wants it
+    using executor_type = Net::Executor;  // NOLINT(readability-identifier-naming): as Asio wants it
 
     [[nodiscard]] executor_type get_executor() const noexcept {
         executor_type executor = client ? client->executor_if_any() : executor_type{};
@@ -168,7 +168,7 @@ struct InitiationOn {
         return executor;
     }
 
-    typename AsioClient<Net>::Handle client;
+    AsioClient<Net>::Handle client;
 };
 
 /// Starts `operation` with a handler, as `async_initiate` wants it. Without a client, the operation has nothing
@@ -251,7 +251,7 @@ template <typename Net, typename Operation, typename Token>
 
 /// For a value that has no empty state, and so cannot accompany an exception.
 template <typename Net, typename Value, typename Awaitable>
-[[nodiscard]] typename Net::template Awaitable<Value> unwrap(Awaitable optional_value) {
+[[nodiscard]] Net::template Awaitable<Value> unwrap(Awaitable optional_value) {
     co_return *co_await std::move(optional_value);
 }
 

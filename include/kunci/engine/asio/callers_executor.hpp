@@ -11,7 +11,7 @@ namespace kunci::detail::asio {
 template <typename Net, typename Inner>
 class CallersExecutor {
   public:
-    CallersExecutor(Inner inner, typename Net::Executor for_io)
+    CallersExecutor(Inner inner, Net::Executor for_io)
         : both_{std::make_shared<const Both>(Both{std::move(inner), std::move(for_io)})} {}
 
     template <typename Function>
@@ -19,10 +19,10 @@ class CallersExecutor {
         Net::post(both_->for_io, Net::bind_executor(both_->inner, std::move(function)));
     }
 
-    [[nodiscard]] typename Net::Context& query(typename Net::ContextProperty /*property*/) const noexcept {
+    [[nodiscard]] Net::Context& query(Net::ContextProperty /*property*/) const noexcept {
         return Net::context_of(both_->for_io);
     }
-    [[nodiscard]] static constexpr auto query(typename Net::BlockingProperty /*property*/) noexcept {
+    [[nodiscard]] static constexpr auto query(Net::BlockingProperty /*property*/) noexcept {
         return typename Net::BlockingProperty::never_t{};
     }
 
@@ -33,7 +33,7 @@ class CallersExecutor {
   private:
     struct Both {
         Inner inner;
-        typename Net::Executor for_io;
+        Net::Executor for_io;
     };
 
     std::shared_ptr<const Both> both_;  // a copy of an executor must not throw
@@ -45,7 +45,7 @@ concept HasIoContext = std::is_convertible_v<decltype(std::declval<const Any&>()
 
 /// Returns an I/O executor that runs functions inside `executor`. `for_io` serves if that has no context.
 template <typename Net, typename Any>
-[[nodiscard]] typename Net::Executor io_executor_of(const Any& executor,
+[[nodiscard]] Net::Executor io_executor_of(const Any& executor,
                                                     const typename Net::Executor& for_io) {
     if constexpr (std::is_convertible_v<Any, typename Net::Executor>) {
         return executor;

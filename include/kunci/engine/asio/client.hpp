@@ -41,7 +41,7 @@ class AsioClient final : public Host,
     using Lock = std::unique_lock<std::mutex>;
 
   public:
-    using Executor = typename Net::Executor;
+    using Executor = Net::Executor;
     /// A reference of the application, through a lock client, a guard or an operation. The engine is closed when
     /// the last one is gone. Never drop one with the mutex held.
     using Handle = std::shared_ptr<AsioClient>;
@@ -248,7 +248,7 @@ class AsioClient final : public Host,
         const TimePoint now = SteadyClock::now();
         const Duration sleep = sleep_from(now, next);
         timer_->expires_after(sleep);
-        timer_->async_wait([self = this->shared_from_this()](typename Net::ErrorCode error) {
+        timer_->async_wait([self = this->shared_from_this()](Net::ErrorCode error) {
             if (error) return;
             self->take_turn_after([&] {
                 self->alarm_ = TimePoint::max();

@@ -31,18 +31,18 @@ template <typename Net>
 class ContextService final : public Net::Context::service {
   public:
     using key_type = ContextService;  // NOLINT(readability-identifier-naming): as Asio wants it
-    static inline typename Net::Context::id id;
+    static inline Net::Context::id id;
 
     /// Also makes the services of Asio that operations use. An operation must not be the first to use one, because
     /// another thread may be destroying the context, which reads its list of services without a mutex.
-    [[nodiscard]] static ContextService& of(const typename Net::Executor& executor) {
+    [[nodiscard]] static ContextService& of(const Net::Executor& executor) {
         static_cast<void>(Net::make_strand(executor));
         static_cast<void>(typename Net::StreamDescriptor{executor});
         // The newest service is shut down first. So operations have stopped before the others go.
         return Net::template use_service<ContextService>(executor);
     }
 
-    explicit ContextService(typename Net::Context& context) : Net::Context::service{context} {}
+    explicit ContextService(Net::Context& context) : Net::Context::service{context} {}
     ContextService(const ContextService&) = delete;
     ContextService& operator=(const ContextService&) = delete;
     ~ContextService() override {
@@ -63,7 +63,7 @@ class ContextService final : public Net::Context::service {
         tell(&ContextListener::on_shutdown);
     }
 
-    void notify_fork(typename Net::Context::fork_event event) override {
+    void notify_fork(Net::Context::fork_event event) override {
         if (event == Net::Context::fork_child) tell(&ContextListener::on_fork);
     }
 

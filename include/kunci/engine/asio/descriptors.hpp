@@ -32,7 +32,7 @@ class Descriptors {
     bool has_news = false;
 
     /// Waits for what `list` wants. Returns false if that is impossible, because descriptors have run out.
-    [[nodiscard]] bool await(const typename Net::Executor& executor, const std::weak_ptr<Host>& host) {
+    [[nodiscard]] bool await(const Net::Executor& executor, const std::weak_ptr<Host>& host) {
         drop_closed();
         bool is_complete = true;
         for (const Descriptor& each : list) {
@@ -66,17 +66,17 @@ class Descriptors {
 
   private:
     struct Watched {
-        Watched(std::uint64_t i, const typename Net::Executor& executor) : id{i}, duplicate{executor} {}
+        Watched(std::uint64_t i, const Net::Executor& executor) : id{i}, duplicate{executor} {}
 
         std::uint64_t id;
-        typename Net::StreamDescriptor duplicate;
+        Net::StreamDescriptor duplicate;
         std::optional<AtFork> at_fork;  // ends before the duplicate is closed
         bool awaits_input = false;
         bool awaits_room = false;
     };
 
     template <typename Range>
-    [[nodiscard]] static typename Range::value_type* find(Range& range, std::uint64_t id) {
+    [[nodiscard]] static Range::value_type* find(Range& range, std::uint64_t id) {
         const auto found = std::ranges::find(range, id, &Range::value_type::id);
         return found != range.end() ? &*found : nullptr;
     }
@@ -85,7 +85,7 @@ class Descriptors {
         watched_.remove_if([this](const Watched& each) { return find(list, each.id) == nullptr; });
     }
 
-    [[nodiscard]] Watched* add(const typename Net::Executor& executor, const Descriptor& original) {
+    [[nodiscard]] Watched* add(const Net::Executor& executor, const Descriptor& original) {
         Watched& added = watched_.emplace_back(original.id, executor);
         const int fd = ::fcntl(original.fd, F_DUPFD_CLOEXEC, os::lowest_own_descriptor);
         typename Net::ErrorCode error;
@@ -111,7 +111,7 @@ class Descriptors {
         const auto what = has == &Descriptor::has_input ? Net::StreamDescriptor::wait_read
                                                         : Net::StreamDescriptor::wait_write;
         watched.duplicate.async_wait(
-            what, [this, owner = host.lock(), id = watched.id, awaits, has](typename Net::ErrorCode error) {
+            what, [this, owner = host.lock(), id = watched.id, awaits, has](Net::ErrorCode error) {
                 if (error == Net::aborted()) return;
                 owner->take_turn_after([&] {
                     if (Watched* same = find(watched_, id)) same->*awaits = false;

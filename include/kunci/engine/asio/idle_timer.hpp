@@ -15,8 +15,8 @@ namespace kunci::detail::asio {
 /// wait ends.
 template <typename Net>
 class IdleTimer {
-    using Executor = typename Net::Executor;
-    using Native = typename Net::IoContext::executor_type;
+    using Executor = Net::Executor;
+    using Native = Net::IoContext::executor_type;
 
   public:
     /// Returns nothing unless `executor` is that of an `io_context`, or a strand of that.
@@ -36,7 +36,7 @@ class IdleTimer {
         const Native executor = timer_.get_executor();
         KUNCI_ASSERT(executor.running_in_this_thread());
         timer_.expires_after(time);
-        timer_.async_wait([executor, call = std::move(on_time)](typename Net::ErrorCode error) {
+        timer_.async_wait([executor, call = std::move(on_time)](Net::ErrorCode error) {
             executor.on_work_started();
             if (!error) call();
         });
@@ -59,7 +59,7 @@ class IdleTimer {
     }
 
     // With the context's own executor, a wait counts as exactly one piece of work.
-    typename Net::Timer::template rebind_executor<Native>::other timer_;
+    Net::Timer::template rebind_executor<Native>::other timer_;
 };
 
 }  // namespace kunci::detail::asio

@@ -11,7 +11,7 @@ template <typename Net, typename Handler>
 class PendingHandler {
   public:
     /// `fallback` serves a handler that has no executor of its own.
-    PendingHandler(Handler handler, const typename Net::Executor& fallback)
+    PendingHandler(Handler handler, const Net::Executor& fallback)
         : executor_{Net::executor_of(handler, fallback)},
           work_{Net::work_of(executor_)},
           handler_{std::move(handler)} {}

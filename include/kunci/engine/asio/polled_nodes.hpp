@@ -28,7 +28,7 @@ namespace kunci::detail::asio {
 template <typename Net, PollableConnection C>
 class PolledNodes final : public NodesOf<C> {
   public:
-    PolledNodes(typename Net::Executor executor, std::vector<C> connections)
+    PolledNodes(Net::Executor executor, std::vector<C> connections)
         : NodesOf<C>{std::move(connections)}, executor_{std::move(executor)} {}
 
     void send(std::size_t node, const Command& command, Deadline deadline, std::uint64_t tag) override {
@@ -126,7 +126,7 @@ class PolledNodes final : public NodesOf<C> {
     }
 
     void note_end_of_loop() noexcept override {
-        if constexpr (requires(typename C::Poller & poller) { poller.note_end_of_loop(); }) {
+        if constexpr (requires(C::Poller & poller) { poller.note_end_of_loop(); }) {
             for (Link& each : links_) each.poller.note_end_of_loop();
         }
     }
@@ -144,7 +144,7 @@ class PolledNodes final : public NodesOf<C> {
             return outcome.has_value();
         }
 
-        typename C::Poller poller;
+        C::Poller poller;
         std::optional<Completion> outcome;  // the first of those that are ready
         Descriptors<Net> descriptors;
         Deadline until = Deadline::max();
@@ -155,7 +155,7 @@ class PolledNodes final : public NodesOf<C> {
         while (links_.size() < this->size_) links_.emplace_back(this->connections_[links_.size()]);
     }
 
-    typename Net::Executor executor_;
+    Net::Executor executor_;
     std::deque<Link> links_;
     Link* subscribed_ = nullptr;
     bool has_failover_ = false;

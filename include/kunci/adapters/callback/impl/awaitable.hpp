@@ -17,7 +17,7 @@ namespace kunci::detail::callback {
 /// is awaited at most once. `Result` is the value of the operation, or what is in that optional.
 template <typename Operation, typename Result>
 class [[nodiscard]] Awaitable {
-    using Value = typename Request<Operation>::Value;
+    using Value = Request<Operation>::Value;
 
   public:
     Awaitable(Request<Operation> request, std::stop_token cancel)

@@ -48,7 +48,7 @@ template <typename Make>
 /// An operation in progress, with its callback.
 template <typename Operation, typename Callback>
 class Call final : public PendingCall {
-    using Value = typename Request<Operation>::Value;
+    using Value = Request<Operation>::Value;
 
   public:
     /// Call `start()` next. REQUIRES: the request has a dispatcher in this process.

@@ -32,7 +32,7 @@ concept MayBeEmpty =
 
 template <typename Result = void, typename Operation, typename Callback>
 void launch(Request<Operation> request, const std::stop_token& cancel, Callback callback) {
-    using Value = typename Request<Operation>::Value;
+    using Value = Request<Operation>::Value;
     constexpr bool fits = std::invocable<Callback, CallbackError, Value>;
     static_assert(
         fits,
