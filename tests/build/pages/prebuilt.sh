@@ -1,17 +1,24 @@
 #!/usr/bin/env bash
-# prebuilt.sh URL: follows examples/guide/building.md. Installs kunci with its built engine, then builds the
-# README's program with CMake and by hand.
+# prebuilt.sh URL: follows the README and examples/guide/building.md. Installs kunci with its built engine, then builds
+# the README's program with CMake and by hand. Both pages use one build folder, so the engine is compiled once.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/page.sh"
 
 copy_checkout
-(cd kunci && DESTDIR=$work/system CMAKE_GENERATOR=Ninja run_block examples/guide/building.md 1)
-rm -r kunci
-prefix=$work/system/usr/local
 paste_hello "$1"
+export CMAKE_GENERATOR=Ninja
+
+commands=$(block README.md sh)
+bash -e -c "${commands//\~/$work/home}" # another HOME would also be another ccache
+expect_output 'got the lock' ./hello
+
+# The build folder must not keep the README's prefix.
+(cd kunci && DESTDIR=$work/system run_block examples/guide/building.md 1)
+rm -r kunci home hello
+prefix=$work/system/usr/local
 
 cmake_project examples/guide/building.md
-cmake -B build -G Ninja -DCMAKE_PREFIX_PATH="$prefix"
+cmake -B build -DCMAKE_PREFIX_PATH="$prefix"
 cmake --build build
 expect_output 'got the lock' build/hello
 
