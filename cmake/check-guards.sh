@@ -7,7 +7,8 @@
 # Usage: check-guards.sh -p BUILD_FOLDER FILE...    with a compile_commands.json in that folder
 #        check-guards.sh FILE... -- COMPILER_FLAG...
 # Prints each as file:line:column. The result is 1 if there is one, and 2 if a file could not be checked.
-# It needs clang-query 14 or later (Debian and Ubuntu: clang-tools). CLANG_QUERY may name that program.
+# It needs clang-query-22 (Debian and Ubuntu: clang-tools-22). CLANG_QUERY may give another name for that program.
+# If it does not find libstdc++ 16, add --extra-arg=--gcc-install-dir=FOLDER before the files.
 set -euo pipefail
 
 guard='"::kunci::BasicAsyncLockGuard", "::kunci::BasicAsyncMultiLockGuard", "::kunci::BasicCallbackLockGuard"'
@@ -36,8 +37,8 @@ mistake+=" anyOf($asked, $compared, $ignored, $dropped, $statement, $dangling))"
 
 # Asio turns its coroutines off for some clangs, though the project's own compiler has them.
 options=(--extra-arg={-w,-D{,BOOST_}ASIO_HAS_{CO_AWAIT,STD_COROUTINE}=1} -c 'set output diag' -c "match $mistake")
-said=$(LC_ALL=C "${CLANG_QUERY:-clang-query}" "${options[@]}" "$@" 2>&1) || said+=$'\nerror: clang-query has failed'
-said=$(grep -v '^error: unknown argument' <<<"$said" || true) # a flag of g++, such as -fcoroutines
+said=$(LC_ALL=C "${CLANG_QUERY:-clang-query-22}" "${options[@]}" "$@" 2>&1) || said+=$'\nerror: clang-query has failed'
+said=$(grep -v '^error: unknown argument' <<<"$said" || true) # a flag of g++, such as -fno-gnu-unique
 if grep -qE '(^|: )(fatal )?error: ' <<<"$said" || ! grep -qE '^[0-9]+ match' <<<"$said"; then
     printf '%s\n' "$said" >&2
     exit 2

@@ -2,7 +2,7 @@
 # guards_test.sh ROOT FLAG...: cmake/check-guards.sh finds the guards without a name, and nothing else.
 set -euo pipefail
 cd "$1"
-flags=(-std=c++23 -DKUNCI_COMPILED -fcoroutines -Iinclude "${@:2}")
+flags=(-std=c++23 -DKUNCI_COMPILED -fno-gnu-unique -Iinclude "${@:2}") # with a flag that only g++ knows
 input=tests/lint/unnamed_guards.cpp
 
 fail() {
