@@ -19,7 +19,7 @@ cp "$root"/tests/build/consumer/other.{cpp,hpp} "$root/examples/basics/daily_job
 
 mkdir -p newer/kunci
 printf '#define KUNCI_VERSION_%s\n' 'MAJOR 98' 'MINOR 7' 'PATCH 6' >newer/kunci/version.hpp
-# Debian 12 has no libc++ that is new enough for kunci, so its macros stand in for it.
+# The macros of libc++ stand in for it, so that g++ can try this too.
 printf '#include <version>\n#define _LIBCPP_VERSION 200000\n#define _LIBCPP_ABI_VERSION 1\n' >libcxx.hpp
 
 # The flag of the file, and the end of the symbol that the linker must name.
@@ -43,7 +43,7 @@ check() { # 'LINKER...' COMPILER FLAG...
     local cxx=("${@:2}") linker flag
     compile daily_job
 
-    compile other -D_GLIBCXX_ASSERTIONS -std=c++2b # these change no layout
+    compile other -D_GLIBCXX_ASSERTIONS -std=c++26 # these change no layout
     for linker in $1; do
         link_with "$linker" -shared
         link_with "$linker" -Wl,--gc-sections daily_job.o
