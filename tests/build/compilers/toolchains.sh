@@ -1,7 +1,7 @@
 # Gets the compilers and libraries that the file `builds` names, into `folder`. To be sourced by tests/build/compilers/run.
 # shellcheck shell=bash disable=SC2034,SC2154 # the variables are those of that script
 
-# choose_compiler NAME-VERSION: sets the arrays cxx and link_flags. The compiler is the system's if it has that version.
+# choose_compiler NAME-VERSION: sets the arrays cxx and link_flags. Each compiler brings the newest libstdc++.
 choose_compiler() {
     local prefix=$folder/$1 version=${1#*-} package program
     case $1 in
@@ -10,14 +10,10 @@ choose_compiler() {
     *) die "there is no compiler '$1'" ;;
     esac
     [ "$version" = newest ] || package+="=$version"
-    if has_command "$1"; then
-        cxx=("$1") link_flags=()
-    else
-        get_files "$prefix" "$program" "conda-forge:$package" || return 1
-        # It has a C library of its own. Only hiredis and OpenSSL are taken from the system.
-        cxx=("$prefix/$program" -idirafter /usr/include -idirafter "/usr/include/$(c++ -print-multiarch)")
-        link_flags=("-Wl,-rpath,$prefix/lib,--allow-shlib-undefined")
-    fi
+    get_files "$prefix" "$program" "conda-forge:$package" || return 1
+    # It has a C library of its own. Only hiredis and OpenSSL are taken from the system.
+    cxx=("$prefix/$program" -idirafter /usr/include -idirafter "/usr/include/$(c++ -print-multiarch)")
+    link_flags=("-Wl,-rpath,$prefix/lib,--allow-shlib-undefined")
     if has_command ccache; then cxx=(ccache "${cxx[@]}"); fi
 }
 

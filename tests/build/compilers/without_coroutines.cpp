@@ -1,4 +1,4 @@
-// Callbacks and futures compile where Asio has no co_await. Asio 1.22 has none with clang 14.
+// Callbacks and futures compile where Asio has no co_await. Asio 1.22 has none with clang.
 #define ASIO_DISABLE_CO_AWAIT  // for the same effect with other versions
 
 #include <kunci/asio.hpp>
