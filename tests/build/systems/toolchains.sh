@@ -2,6 +2,7 @@
 # shellcheck shell=bash disable=SC2154
 
 downloads=$folder/downloads
+arm_root=$downloads/arm-libraries
 
 # use_zig PREFIX TARGET: makes the tools in PREFIX/bin. zig is clang with libc++, and has the C libraries of all targets.
 use_zig() {
@@ -13,14 +14,21 @@ use_zig() {
     linker_lacks_wrap=ON
 }
 
-# use_debians_libraries PREFIX TRIPLET: the same with the glibc and libstdc++ of Debian's cross compiler, as on an Arm
-# server. That compiler itself is too old.
+# use_debians_libraries PREFIX: the same with clang 22, and with Debian's glibc and libstdc++ 16 for Arm, as on an Arm
+# server. Debian's cross g++ 16 itself would need a newer glibc on this machine.
 use_debians_libraries() {
-    local tool
-    has_command "$2-g++" || install_packages "g++-$2"
-    write_launcher "$1/bin/cc" clang-22 "--target=$2"
-    write_launcher "$1/bin/c++" clang++-22 "--target=$2"
-    for tool in ar ranlib; do write_launcher "$1/bin/$tool" "$2-$tool"; done
+    local clang=(clang-22 --target=aarch64-linux-gnu "--sysroot=$arm_root" --start-no-unused-arguments -fuse-ld=lld
+        --end-no-unused-arguments "--gcc-install-dir=$arm_root/usr/lib/gcc-cross/aarch64-linux-gnu/16") each
+    if [ ! -f "$arm_root/source" ]; then
+        rm -rf "$arm_root"
+        download_from_debian libstdc++-16-dev-arm64-cross forky "$arm_root/apt" || die 'cannot get libstdc++ 16 for Arm'
+        for each in "$arm_root"/apt/archives/*.deb; do dpkg-deb --extract "$each" "$arm_root"; done
+        rm -rf "$arm_root/apt"
+        echo forky:libstdc++-16-dev-arm64-cross >"$arm_root/source"
+    fi
+    write_launcher "$1/bin/cc" "${clang[@]}"
+    write_launcher "$1/bin/c++" "${clang[@]}" --driver-mode=g++
+    for each in ar ranlib; do write_launcher "$1/bin/$each" "llvm-$each-22"; done
     linker_lacks_wrap=OFF
 }
 
@@ -63,7 +71,7 @@ add_library() {
 add_hiredis() { # it asks for a CMake so old that ours would refuse it
     add_library "$1" hiredis libhiredis.a -DDISABLE_TESTS=ON -DCMAKE_BUILD_TYPE=Release -DCMAKE_POLICY_VERSION_MINIMUM=3.10
 }
-add_googletest() { add_library "$1" googletest libgtest_main.a -DBUILD_GMOCK=OFF -DCMAKE_CXX_STANDARD=20; }
+add_googletest() { add_library "$1" googletest libgtest_main.a -DBUILD_GMOCK=OFF -DCMAKE_CXX_STANDARD=23; }
 
 # add_openssl PREFIX: builds it for Linux on x86-64.
 add_openssl() {
@@ -122,8 +130,8 @@ prepare_musl() {
 }
 
 prepare_arm() {
-    use_qemu -L /usr/aarch64-linux-gnu
-    use_debians_libraries "$1" aarch64-linux-gnu
+    use_qemu -L "$arm_root/usr/aarch64-linux-gnu"
+    use_debians_libraries "$1"
     write_toolchain "$1" Linux aarch64 ''
     add_test_libraries "$1"
 }
