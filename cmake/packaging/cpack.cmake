@@ -56,7 +56,8 @@ kunci is for work that processes on several machines must not do at once.
 It keeps a lock alive while its guard lives, and tells in time when the lock
 is lost.
 
-This package has the headers, and the files for CMake and pkg-config.]])
+This package has the headers, and the files for CMake and pkg-config. The
+CMake targets turn C++23 on. With pkg-config, add -std=c++23.]])
 
 kunci_cpack_default(DEBIAN_PREBUILT_PACKAGE_NAME libkunci-prebuilt-dev)
 kunci_cpack_default(DEBIAN_PREBUILT_PACKAGE_SECTION libdevel)
