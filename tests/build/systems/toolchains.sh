@@ -9,7 +9,11 @@ use_zig() {
     local zig=$downloads/zig/bin/zig tool
     get_files "$downloads/zig" bin/zig conda-forge:zig=0.15 || die 'cannot get zig'
     # Unless told otherwise, zig adds debug information and a sanitizer. The sanitizer would enlarge the stack frames.
-    for tool in cc c++; do write_launcher "$1/bin/$tool" "$zig" "$tool" -target "$2" -g0 -fno-sanitize=undefined; done
+    # It also brings back the function std::unexpected of C++14, which makes the class of C++23 ambiguous.
+    for tool in cc c++; do
+        write_launcher "$1/bin/$tool" "$zig" "$tool" -target "$2" -g0 -fno-sanitize=undefined \
+            -U_LIBCPP_ENABLE_CXX17_REMOVED_UNEXPECTED_FUNCTIONS
+    done
     for tool in ar ranlib; do write_launcher "$1/bin/$tool" "$zig" "$tool"; done
     linker_lacks_wrap=ON
 }
