@@ -26,7 +26,7 @@ using namespace std::chrono_literals;
 asio::awaitable<void> job();
 
 struct Service {
-    std::optional<kunci::CallbackLockClient> locks;  // clang 14 must find out that this cannot be moved
+    std::optional<kunci::CallbackLockClient> locks;  // clang must find out that this cannot be moved
 };
 
 void use(kunci::LockOperations& locks, kunci::AsyncLockOperations& async, Service& service,

@@ -81,7 +81,7 @@ missing_clang() {
 }
 missing_lint_tools() {
     has_command clang-tidy-22 || echo clang-tidy-22
-    has_command clang-query || echo clang-tools
+    has_command clang-query-22 || echo clang-tools-22
     has_command clang-format || echo clang-format
 }
 
