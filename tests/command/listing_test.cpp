@@ -213,11 +213,15 @@ TEST(Listing, scans_a_large_database_up_to_a_limit) {
     EXPECT_EQ(listed_keys(some).size(), 100U);
     EXPECT_EQ(some.document()["cut_off"], true);
     EXPECT_LE(server.executed("evalsha"), 100U) << "only the locks that are shown are read";
-    EXPECT_EQ(some.err, "kunci: there are more than 100 locks; see --limit\n");
+    // A search that takes long has several pages, and then adds that jobs may be missing.
+    EXPECT_PRED2(contains, some.err, "kunci: there are more than 100 locks");
     const Result all = kunci_on(server, {"status", "--json", "--limit", "150"});
     EXPECT_EQ(listed_keys(all).size(), 150U);
     EXPECT_EQ(all.err, "");
     EXPECT_EQ(server.executed("keys"), 0U);
+
+    server.command({"EVAL", "for i = 151, 20000 do redis.call('del', 'other:' .. i) end", "0"});
+    EXPECT_EQ(kunci_on(server, {"status", "--json"}).err, "kunci: there are more than 100 locks; see --limit\n");
 }
 
 TEST(Listing, shows_its_progress_on_a_terminal) {
