@@ -3,7 +3,7 @@
 set(KUNCI_SANITIZE "" CACHE STRING "Sanitizer of the tests: empty, address (with undefined behaviour), thread")
 set_property(CACHE KUNCI_SANITIZE PROPERTY STRINGS "" address thread)
 option(KUNCI_COVERAGE "With clang++: count how often each line runs, in the folder profiles of the build" OFF)
-option(KUNCI_BRIEF_TESTS "Shorten the tests that repeat one thing: campaigns, seeds and rounds" OFF)
+option(KUNCI_BRIEF_TESTS "Shorten campaigns, seeds and rounds, and build one engine for all programs" OFF)
 
 # kunci_check_arguments(<keyword>...): after cmake_parse_arguments(arg), an error for an unknown word or a missing keyword.
 function(kunci_check_arguments)
@@ -97,17 +97,20 @@ set(KUNCI_FURTHER_WARNINGS "$<$<CXX_COMPILER_ID:GNU>:-Wlogical-op;-Wnull-derefer
 # Without the tests the engine has the user's flags alone, since it goes into the command that is installed.
 if(KUNCI_BUILD_TESTS)
     target_link_libraries(kunci_compiled PRIVATE kunci_dev_settings)
-    if(NOT KUNCI_SANITIZE)
-        target_compile_options(kunci_compiled PRIVATE $<$<CONFIG:>:-O2> "${KUNCI_FURTHER_WARNINGS}")
+    if(KUNCI_BRIEF_TESTS)  # a brief build is neither installed nor timed, so one engine serves all its programs
+        set(KUNCI_TEST_ENGINE kunci_compiled)
+    else()  # no assertion may get into the command or into a benchmark
+        set(KUNCI_TEST_ENGINE kunci_compiled_with_assertions)
+        kunci_add_engine(${KUNCI_TEST_ENGINE})
+        target_link_libraries(${KUNCI_TEST_ENGINE} PRIVATE kunci_dev_settings)
+        if(NOT KUNCI_SANITIZE)
+            target_compile_options(kunci_compiled PRIVATE $<$<CONFIG:>:-O2> "${KUNCI_FURTHER_WARNINGS}")
+        endif()
     endif()
-
-    # The tests have an engine of their own, so that no assertion gets into the command or into a benchmark.
-    kunci_add_engine(kunci_compiled_with_assertions)
-    target_compile_definitions(kunci_compiled_with_assertions PRIVATE KUNCI_ASSERTIONS)
-    target_link_libraries(kunci_compiled_with_assertions PRIVATE kunci_dev_settings)
-    # With AddressSanitizer, the optimiser takes longer than the brief tests would gain.
-    if(NOT (KUNCI_SANITIZE STREQUAL "address" AND KUNCI_BRIEF_TESTS))
-        kunci_optimise(kunci_compiled_with_assertions)
+    target_compile_definitions(${KUNCI_TEST_ENGINE} PRIVATE KUNCI_ASSERTIONS)
+    # With a sanitizer, the optimiser takes longer than the brief tests would gain.
+    if(NOT (KUNCI_SANITIZE AND KUNCI_BRIEF_TESTS))
+        kunci_optimise(${KUNCI_TEST_ENGINE})
     endif()
 endif()
 
@@ -132,7 +135,7 @@ function(kunci_add_test_program target)
     kunci_add_program(${target} HEADER_ONLY ${arg_UNPARSED_ARGUMENTS})
     target_compile_definitions(${target} PRIVATE KUNCI_ASSERTIONS)
     if(NOT arg_HEADER_ONLY)
-        target_link_libraries(${target} PRIVATE kunci_compiled_with_assertions)
+        target_link_libraries(${target} PRIVATE ${KUNCI_TEST_ENGINE})
     endif()
 endfunction()
 
