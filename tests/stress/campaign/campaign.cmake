@@ -21,7 +21,9 @@ endif()
 
 function(add_campaign name)
     add_test(NAME campaign.${name} COMMAND kunci_campaign --seed 1 ${ARGN})
-    set_tests_properties(campaign.${name} PROPERTIES LABELS campaign TIMEOUT ${KUNCI_HANG_LIMIT} COST 500)
+    # Several campaigns at once starve each other: hardly a command is answered in its 150 ms.
+    set_tests_properties(campaign.${name} PROPERTIES LABELS campaign TIMEOUT ${KUNCI_HANG_LIMIT} COST 500
+        RESOURCE_LOCK crowd)
     # Slowed down by a sanitizer and by five other tests, a client cannot give anything back in time.
     if(KUNCI_SANITIZE)
         set_tests_properties(campaign.${name} PROPERTIES RUN_SERIAL ON)
@@ -56,8 +58,6 @@ foreach(class IN LISTS quorum_classes)
         set(seconds 15)
     endif()
     add_campaign(${class}-on-five-servers --class ${class} --servers 5 --seconds ${seconds})
-    # Six at once on two processors: hardly a command was answered in its 150 ms.
-    set_tests_properties(campaign.${class}-on-five-servers PROPERTIES RESOURCE_LOCK crowd)
 endforeach()
 
 # Processes of the last release and of the tree are members of one group under all faults, hand a lock to each other, and
