@@ -136,5 +136,5 @@ kunci_add_test(static.reference_builds LABEL static
     COMMAND "${CMAKE_COMMAND}" --build "${PROJECT_BINARY_DIR}" --target kunci_reference)
 # Two builds must not run in one folder at once.
 set_tests_properties(static.headers_compile_alone static.reference_builds PROPERTIES RESOURCE_LOCK build_folder)
-kunci_add_test(sources.only_our_checks_have_werror LABEL sources
+kunci_add_test(consumer.only_our_checks_have_werror LABEL consumer
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/build/werror_test.sh" "${PROJECT_SOURCE_DIR}")

@@ -1,7 +1,7 @@
 # The code on the pages that is not part of an example. Each script takes its blocks from a page, and runs them.
 
 # kunci_add_page_test(<name> [<argument>...] [REDIS] [LABEL consumer]). kunci_add_test reads the words in capitals.
-# A test that compiles the engine in one more way belongs to the suite consumer, which CI leaves to the full check.
+# A test that compiles kunci in one more way belongs to the suite consumer, which CI leaves to the full check.
 function(kunci_add_page_test name)
     kunci_add_test(pages.${name} LABEL pages COMMAND bash "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/${name}.sh" ${ARGN})
 endfunction()
@@ -13,8 +13,8 @@ kunci_add_page_test(fencing_sql)
 kunci_add_page_test(packages)
 if(TARGET kunci::hiredis)
     kunci_add_page_test(first_command LABEL consumer)
-    kunci_add_page_test(hello REDIS)
-    kunci_add_page_test(fetch_content REDIS)
+    kunci_add_page_test(hello REDIS LABEL consumer)
+    kunci_add_page_test(fetch_content REDIS LABEL consumer)
     kunci_add_page_test(installed REDIS LABEL consumer)
     kunci_add_page_test(prebuilt REDIS LABEL consumer)
     set_tests_properties(pages.hello pages.fetch_content PROPERTIES COST 100)  # they take longest, so start first
@@ -25,7 +25,7 @@ if(TARGET kunci::hiredis AND TARGET kunci_asio AND CMAKE_CXX_COMPILER_ID STREQUA
         "${KUNCI_ASIO_INCLUDE_DIR}")
 endif()
 if(TARGET kunci_command)
-    kunci_add_page_test(contributing)
+    kunci_add_page_test(contributing LABEL consumer)
     kunci_add_page_test(crontab $<TARGET_FILE:kunci_command> REDIS)
     kunci_add_page_test(dead_machine $<TARGET_FILE:kunci_command> REDIS)
 endif()
