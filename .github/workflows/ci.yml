@@ -27,7 +27,7 @@ jobs:
               || '["tests/run --gcc", "tests/run --asan", "tests/run --tsan", "tests/run --clang", "tests/run --lint",
                    "tests/compat/matrix/run", "tests/build/compilers/run", "tests/build/systems/run"]') }}
     container:
-      # The format is that of Debian 12's clang-format 14, and the lints are those of its clang-tidy 22.
+      # The format and the lints are those of Debian 12's clang-format 22 and clang-tidy 22.
       image: debian:12
       # The network's scenarios make namespaces, and the tests of the command need somebody to reap orphans.
       options: --init --privileged

@@ -94,7 +94,7 @@ class LockRow {
         return lock_.is_reserved() || (state != State::held && state != State::unknown);
     }
 
-    [[nodiscard]] std::string places(std::size_t LockHolders::*kind) const {
+    [[nodiscard]] std::string places(std::size_t LockHolders::* kind) const {
         const std::size_t count = lock_.is_shared() ? (*lock_.holders).*kind : 0;
         return count > 0 ? std::to_string(count) : none;
     }

@@ -54,8 +54,7 @@ inline void hide_password(std::span<char> argument) {
     const std::size_t slashes = text.find("://");
     // Symfony writes redis:password@?host[a].
     const std::size_t scheme_end =
-        slashes == std::string_view::npos && text.contains("@?") ? text.find(':')
-                                                                                       : slashes;
+        slashes == std::string_view::npos && text.contains("@?") ? text.find(':') : slashes;
     if (at != std::string_view::npos && scheme_end < at) {
         const std::size_t login = scheme_end + (scheme_end == slashes ? 3 : 1);
         const std::size_t colon = text.find(':', login);

@@ -40,7 +40,7 @@ class PasswordFile {
 
     /// Whether the path leads to a pipe or a terminal, whose password cannot change.
     [[nodiscard]] bool is_stream() const {
-        struct stat file {};
+        struct stat file{};
         return ::stat(file_.path.c_str(), &file) == 0 && !S_ISREG(file.st_mode);
     }
 
@@ -96,7 +96,7 @@ class PasswordFile {
         const bool ends_in_password = saved_.has_line_end && !saved.has_line_end && saved.size < saved_.size;
         const bool ends_before_password = is_blank(saved.password) && !is_blank(saved_.password);
         if (!ends_in_password && !ends_before_password) return false;
-        struct stat file {};  // after the read, because the write may have begun only just before it
+        struct stat file{};  // after the read, because the write may have begun only just before it
         return ::stat(file_.path.c_str(), &file) != 0 ||
                std::abs(std::difftime(std::time(nullptr), file.st_mtime)) < longest_write;
     }

@@ -71,9 +71,9 @@ class MaybeResult : public std::optional<Value>, detail::SecondBase<Value> {
     MaybeResult(Optional other) : Optional{std::move(other)} {}
     /// Says that the work has run.
     template <typename Returned = Value>
-    requires(!std::is_base_of_v<Optional, std::remove_cvref_t<Returned>> &&
-             std::is_convertible_v<Returned, Value>) MaybeResult(Returned&& returned)
-        : Optional{std::in_place, std::forward<Returned>(returned)} {}
+        requires(!std::is_base_of_v<Optional, std::remove_cvref_t<Returned>> &&
+                 std::is_convertible_v<Returned, Value>)
+    MaybeResult(Returned&& returned) : Optional{std::in_place, std::forward<Returned>(returned)} {}
 
     /// Returns what the work has returned, or `otherwise` if it has not run.
     template <typename Other = Value, typename Self>

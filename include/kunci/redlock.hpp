@@ -52,8 +52,8 @@ class Redlock : public LockOperations {
 
     /// Creates a client, and constructs one connection from each URL. Throws like the first constructor, and
     /// also anything that the connection's constructor throws.
-    explicit Redlock(const std::vector<std::string>& urls, ClientOptions options = ClientOptions()) requires
-        std::constructible_from<C, const std::string&>
+    explicit Redlock(const std::vector<std::string>& urls, ClientOptions options = ClientOptions())
+        requires std::constructible_from<C, const std::string&>
         : Redlock{std::vector<C>(urls.begin(), urls.end()), std::move(options)} {}
 
     /// The same, with options for each connection. They have the type `C::Options`, such as `HiredisOptions`.

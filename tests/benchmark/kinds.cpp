@@ -183,7 +183,7 @@ void print_writers(const Extent& extent, Judge& judge) {
 void print_server_times(std::string_view name, const LockOptions& options, const Extent& extent,
                         Judge& judge) {
     const std::vector<ServerTimes> times = server_times(options, extent.group_sizes, extent.cycles);
-    const auto print_row = [&](std::string_view what, Runs ServerTimes::*runs) {
+    const auto print_row = [&](std::string_view what, Runs ServerTimes::* runs) {
         std::cout << "| " << name << " | " << what << " | ";
         for (const ServerTimes& each : times) std::cout << (each.*runs).median() << " | ";
         const double ratio = (times.back().*runs).ratio_to(times.front().*runs);

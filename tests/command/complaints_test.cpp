@@ -33,11 +33,8 @@ class Complaint : public ::testing::Test {
     void start_holder(Arguments options = {}) {
         options.insert(options.end(), {"--ttl", "30d", "--label", "web-3", "--operation-timeout", "10s"});
         holder = std::make_unique<Program>(server, run_arguments("job", options, endless_job));
-        ASSERT_TRUE(poll_until(
-            [&] {
-                return contains(server.cli({"GET", "history:{lock:job}"}), "since_at");
-            },
-            60s));
+        ASSERT_TRUE(
+            poll_until([&] { return contains(server.cli({"GET", "history:{lock:job}"}), "since_at"); }, 60s));
     }
 
     WallClock clock;

@@ -180,11 +180,8 @@ TEST(Listing, names_the_process_that_keeps_a_lock_after_the_command_has_ended) {
                                       {"sh", "-c", "nohup sleep 600 & echo process $!"})};
     const std::string id = job.line("process ");
     const std::string words = "process " + id + " (sleep)";
-    EXPECT_TRUE(poll_until(
-        [&] {
-            return contains(server.cli({"GET", "history:{lock:job}"}), "sleep");
-        },
-        60s));
+    EXPECT_TRUE(
+        poll_until([&] { return contains(server.cli({"GET", "history:{lock:job}"}), "sleep"); }, 60s));
     expect_cells(kunci_on(server, {"status"}).out, "job", {{"KEPT BY", words}});
     EXPECT_PRED2(contains, kunci_on(server, {"status", "job"}).out,
                  words + ", which the command has left behind");
@@ -221,7 +218,8 @@ TEST(Listing, scans_a_large_database_up_to_a_limit) {
     EXPECT_EQ(server.executed("keys"), 0U);
 
     server.command({"EVAL", "for i = 151, 20000 do redis.call('del', 'other:' .. i) end", "0"});
-    EXPECT_EQ(kunci_on(server, {"status", "--json"}).err, "kunci: there are more than 100 locks; see --limit\n");
+    EXPECT_EQ(kunci_on(server, {"status", "--json"}).err,
+              "kunci: there are more than 100 locks; see --limit\n");
 }
 
 TEST(Listing, shows_its_progress_on_a_terminal) {

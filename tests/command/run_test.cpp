@@ -131,9 +131,7 @@ TEST(Run, waits_for_the_lock) {
     auto held = locks.acquire("k");
     Program program{server, {"run", "k", "--wait-timeout", "1m", "--", "echo", "it runs"}};
     ASSERT_TRUE(kunci::test::poll_until(
-        [&] {
-            return server.cli({"INFO", "commandstats"}).find("cmdstat_evalsha") != std::string::npos;
-        },
+        [&] { return server.cli({"INFO", "commandstats"}).find("cmdstat_evalsha") != std::string::npos; },
         60s));
     ASSERT_TRUE(locks.release(held));
     EXPECT_EQ(program.exit_code(), 0);

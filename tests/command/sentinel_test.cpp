@@ -140,11 +140,8 @@ TEST(CommandWithSentinel, follows_a_rotated_password_of_the_sentinels) {
                     {.url = "redis+sentinel://" + sentinel.address() + "/main", .environment = login}};
     static_cast<void>(program.line("running"));
     rotate("second");
-    EXPECT_TRUE(poll_until(
-        [&] {
-            return contains(sentinel.command({"CLIENT", "LIST"}).text(), "user=app");
-        },
-        20s));
+    EXPECT_TRUE(
+        poll_until([&] { return contains(sentinel.command({"CLIENT", "LIST"}).text(), "user=app"); }, 20s));
 }
 
 // With this ttl, no regular refresh comes during the test.
@@ -161,19 +158,13 @@ TEST(CommandWithSentinel, a_failover_ends_only_the_job_whose_lock_the_new_master
     ASSERT_EQ(replica.command({"DEL", "lock:lost"}).integer(), 1);
 
     ASSERT_TRUE(poll_until(
-        [&] {
-            return group.sentinel.command({"SENTINEL", "FAILOVER", "main"}).text() == "OK";
-        },
-        40s));
+        [&] { return group.sentinel.command({"SENTINEL", "FAILOVER", "main"}).text() == "OK"; }, 40s));
     ASSERT_TRUE(poll_until([&] { return group.sentinel.master_port("main") == replica.port(); }, 40s));
     EXPECT_EQ(lost.exit_code(2s + slack), 74);
     EXPECT_PRED2(contains, lost.err(), "lost");
 
-    ASSERT_TRUE(poll_until(
-        [&] {
-            return contains(replica.cli({"INFO", "commandstats"}), "cmdstat_pexpire:");
-        },
-        40s));
+    ASSERT_TRUE(
+        poll_until([&] { return contains(replica.cli({"INFO", "commandstats"}), "cmdstat_pexpire:"); }, 40s));
     ::kill(kept.pid(), SIGUSR1);
     EXPECT_EQ(kept.exit_code(), 7) << kept.err();
     EXPECT_EQ(replica.command({"EXISTS", "lock:kept"}).integer(), 0) << "released on the new master";

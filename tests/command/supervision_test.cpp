@@ -159,9 +159,7 @@ TEST(Supervision, hears_signals_while_it_waits) {
         EXPECT_LT(kunci::test::time_of([&] { EXPECT_EQ(program.exit_code(), 128 + signal); }), 100ms + slack);
         EXPECT_EQ(program.out(), "");
         ASSERT_TRUE(poll_until(
-            [&] {
-                return server.cli({"INFO", "clients"}).find("connected_clients:1") != std::string::npos;
-            },
+            [&] { return server.cli({"INFO", "clients"}).find("connected_clients:1") != std::string::npos; },
             60s));
     }
     EXPECT_EQ(server.cli({"GET", "lock:k"}), "somebody");
@@ -389,11 +387,7 @@ TEST(Supervision, leaves_nothing_behind_when_many_are_killed) {
     std::vector<pid_t> groups;
     for (const auto& program : killed) groups.push_back(group_of(*program));
     for (const auto& program : killed) program->process().kill();
-    EXPECT_TRUE(poll_until(
-        [&] {
-            return server.cli({"KEYS", "*"}) == "lock:survivor";
-        },
-        2s + slack))
+    EXPECT_TRUE(poll_until([&] { return server.cli({"KEYS", "*"}) == "lock:survivor"; }, 2s + slack))
         << server.cli({"KEYS", "*"});
     EXPECT_TRUE(std::ranges::all_of(groups, has_ended));
     EXPECT_TRUE(survivor.process().running());

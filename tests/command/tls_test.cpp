@@ -100,11 +100,8 @@ TEST_F(HostedRedis, works_with_the_dangerous_flag_behind_a_sentinel) {
     const RedisServer replica{serving_tls(replica_port, {"--tls-replication", "yes", "--replicaof",
                                                          "127.0.0.1", std::to_string(port_.number())})};
     // The sentinel learns of replicas at its start, and then only every ten seconds.
-    ASSERT_TRUE(poll_until(
-        [&] {
-            return contains(master.cli({"INFO", "replication"}), "state=online");
-        },
-        60s));
+    ASSERT_TRUE(
+        poll_until([&] { return contains(master.cli({"INFO", "replication"}), "state=online"); }, 60s));
     const ReservedPort sentinel_port;
     const std::string settings = files_.file("sentinel.conf");
     std::ofstream{settings} << "sentinel monitor main 127.0.0.1 " << port_.number() << " 1\n";

@@ -408,9 +408,8 @@ void expect_no_overlap(const std::string& urls) {
     for (int i = 0; i < 20; ++i)
         guards.push_back(service->lock(std::to_string(i), {.ttl = 6s, .wait_timeout = 10s}));
     const LockAdmin admin{urls, unhurried};
-    auto breaker = std::async(std::launch::async, [&] {
-        return admin.break_locks(admin.status_of_all({"2", "9", "17"}), safely);
-    });
+    auto breaker = std::async(
+        std::launch::async, [&] { return admin.break_locks(admin.status_of_all({"2", "9", "17"}), safely); });
     for (const std::size_t victim : {2U, 9U, 17U}) {
         const LockGuard next = other->lock(std::to_string(victim), {.wait_timeout = 1min});
         EXPECT_FALSE(guards[victim].held()) << victim;

@@ -75,8 +75,7 @@ TEST(AdminList, is_complete_on_a_server_that_restarts_with_its_data) {
     const auto disturb = [&](Random& random) {
         if (random() % 12 == 0) server.restart();
     };
-    expect_complete_lists(
-        server.url(), held, disturb, [] {}, 8);
+    expect_complete_lists(server.url(), held, disturb, [] {}, 8);
 }
 
 TEST(AdminList, is_complete_on_a_redlock_whose_servers_fail_and_get_their_keys_back) {
@@ -120,8 +119,7 @@ TEST(AdminList, is_complete_behind_sentinels_that_fail_over) {
         group.start_failover();
         static_cast<void>(group.await_switch(old));
     };
-    expect_complete_lists(
-        group.url(), held, disturb, [] {}, 3);
+    expect_complete_lists(group.url(), held, disturb, [] {}, 3);
     EXPECT_TRUE(has_failed_over);
 }
 
@@ -180,8 +178,7 @@ TEST(AdminList, is_complete_in_a_cluster_whose_slots_move) {
         cluster.await_last_move();
         cluster.reshard({slot, slot}, cluster.master_beside(cluster.master_of(key)));
     };
-    expect_complete_lists(
-        cluster.url(), held, disturb, [&] { moves = 0; }, 8);
+    expect_complete_lists(cluster.url(), held, disturb, [&] { moves = 0; }, 8);
 }
 
 TEST(AdminList, is_complete_if_it_began_before_the_connection_knew_of_a_moved_slot) {

@@ -91,7 +91,9 @@ TEST_F(RelayTest, holds_what_open_connections_say_and_lets_others_pass) {
     EXPECT_EQ(client_.command({"PING"}).text(), "PONG");
     relay_.hold_open_connections();
     client_.send(std::vector<std::string>{"SET", "k", "late"});
-    { RawClient closed = std::exchange(client_, RawClient::tcp(relay_.port())); }
+    {
+        RawClient closed = std::exchange(client_, RawClient::tcp(relay_.port()));
+    }
     EXPECT_EQ(client_.command({"SET", "k", "v"}).text(), "OK");
     relay_.heal();
     EXPECT_TRUE(poll_until([&] { return server_.cli({"GET", "k"}) == "late"; }, 5s));

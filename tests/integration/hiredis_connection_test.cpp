@@ -763,7 +763,7 @@ TEST(HiredisConnection, raises_no_sigpipe_on_a_stream_that_breaks_in_the_middle_
 }
 
 TEST(HiredisConnection, leaves_sigpipe_alone_and_survives_the_death_of_the_server) {
-    struct sigaction before {};
+    struct sigaction before{};
     ::sigaction(SIGPIPE, nullptr, &before);
     ASSERT_EQ(before.sa_handler, SIG_DFL);
     RedisServer server;
@@ -781,7 +781,7 @@ TEST(HiredisConnection, leaves_sigpipe_alone_and_survives_the_death_of_the_serve
         EXPECT_TRUE(is_not_sent(run(connection, {"SET", "k", large})));
         server.restart();
     }
-    struct sigaction after {};
+    struct sigaction after{};
     ::sigaction(SIGPIPE, nullptr, &after);
     EXPECT_EQ(after.sa_handler, SIG_DFL);
 }

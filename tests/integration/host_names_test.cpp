@@ -136,11 +136,8 @@ TEST_F(NamesInUrl, lead_to_the_sentinel_at_each_of_their_addresses) {
     EXPECT_FALSE(sentinels.await_master(found, within(patience)));
     EXPECT_EQ(found.address.port, master.port());
     for (const std::string each : {"laddr=127.0.0.1:", "laddr=127.0.0.2:"})
-        EXPECT_TRUE(poll_until(
-            [&] {
-                return contains(sentinel.command({"CLIENT", "LIST"}).text(), each);
-            },
-            patience));
+        EXPECT_TRUE(poll_until([&] { return contains(sentinel.command({"CLIENT", "LIST"}).text(), each); },
+                               patience));
 }
 
 }  // namespace

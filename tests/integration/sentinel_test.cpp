@@ -87,11 +87,8 @@ TEST_F(SentinelUrl, ends_a_command_and_a_subscription_on_the_old_master_at_the_s
     HiredisConnection::Subscription subscription{connection};
     ASSERT_TRUE(subscription.subscribe("c", within(patience)));
     auto blocked = std::async(std::launch::async, [&] { return run(connection, {"BLPOP", "list", "0"}); });
-    ASSERT_TRUE(poll_until(
-        [&] {
-            return contains(first.cli({"INFO", "clients"}), "blocked_clients:1");
-        },
-        patience));
+    ASSERT_TRUE(
+        poll_until([&] { return contains(first.cli({"INFO", "clients"}), "blocked_clients:1"); }, patience));
 
     switch_to(second);
     const Outcome outcome = blocked.get();

@@ -12,7 +12,7 @@ class SignalStorm {
   public:
     SignalStorm() {
         count_ = 0;
-        struct sigaction action {};
+        struct sigaction action{};
         action.sa_handler = [](int) { ++count_; };  // no SA_RESTART
         ::sigaction(SIGALRM, &action, &before_);
         const itimerval every_millisecond{{0, 1000}, {0, 1000}};
@@ -31,7 +31,7 @@ class SignalStorm {
 
   private:
     static inline std::atomic<int> count_{0};
-    struct sigaction before_ {};
+    struct sigaction before_{};
 };
 
 }  // namespace kunci::test

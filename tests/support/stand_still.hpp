@@ -12,8 +12,7 @@ namespace kunci::test {
 
 /// Stops this process, and lets a child continue it after a while. How soon it stops is up to the machine, so half of
 /// the time is what is certain. The child calls `meanwhile` after that half.
-inline void stand_still(
-    std::chrono::milliseconds time, const std::function<void()>& meanwhile = [] {}) {
+inline void stand_still(std::chrono::milliseconds time, const std::function<void()>& meanwhile = [] {}) {
     const pid_t self = ::getpid();
     const pid_t child = ::fork();
     if (child == 0) {

@@ -84,7 +84,8 @@ void name_locks_being_broken(const ServerSet& servers, BreakOptions options) {
     std::vector<std::string> keys;
     for (const LockStatus& each : select_locks(servers, options).locks) keys.push_back(each.key);
     if (keys.empty()) return;
-    say(std::format("the notice of an earlier break is still running for {}: {}; "
+    say(
+        std::format("the notice of an earlier break is still running for {}: {}; "
                     "--label '{}' --notice 0 frees all such locks",
                     counted(keys.size(), "lock"), first_few(keys), *options.selection.label));
 }

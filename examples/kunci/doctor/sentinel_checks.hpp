@@ -217,8 +217,7 @@ class SentinelChecks {
     /// Returns why the sentinels would not promote `replica`. Empty if they would.
     [[nodiscard]] static std::string flaw_of(const Reply& replica, bool master_is_down) {
         const std::string flags = field_in(replica, "flags");
-        if (flags.contains("_down") || flags.contains("disconnected"))
-            return " is down";
+        if (flags.contains("_down") || flags.contains("disconnected")) return " is down";
         if (field_in(replica, "slave-priority") == "0") return " has replica-priority 0";
         return master_is_down || field_in(replica, "master-link-status") == "ok" ? "" : " is not in sync";
     }

@@ -39,7 +39,7 @@ class Signals {
         : sent_{block(mask_before_)},
           descriptor_{::signalfd(-1, &sent_, SFD_NONBLOCK | SFD_CLOEXEC), "signalfd"} {
         // SIGCHLD may be inherited as ignored. We would then not be notified when our children exit.
-        struct sigaction standard {};
+        struct sigaction standard{};
         standard.sa_handler = SIG_DFL;
         ::sigaction(SIGCHLD, &standard, &children_before_);
     }
@@ -61,7 +61,7 @@ class Signals {
 
     /// True if this process inherited `signal` as ignored, for example from nohup(1).
     [[nodiscard]] static bool is_ignored(int signal) {
-        struct sigaction now {};
+        struct sigaction now{};
         return ::sigaction(signal, nullptr, &now) == 0 && now.sa_handler == SIG_IGN;
     }
 
@@ -90,7 +90,7 @@ class Signals {
     }
 
     sigset_t mask_before_{};  // before sent_, which sets it
-    struct sigaction children_before_ {};
+    struct sigaction children_before_{};
     sigset_t sent_;
     Descriptor descriptor_;
 };

@@ -34,8 +34,8 @@ namespace kunci {
 /// them. Neither may block. It may be a `HeartbeatConnection`. Waiters poll over such a connection: see
 /// `ClientOptions::hand_off`.
 template <typename C>
-concept AsyncConnection = std::movable<C> &&
-    requires(C& c, const Command& command, Deadline deadline, std::function<void(Outcome)> done) {
+concept AsyncConnection = std::movable<C> && requires(C& c, const Command& command, Deadline deadline,
+                                                      std::function<void(Outcome)> done) {
     c.send(command, deadline, std::move(done));
 };
 
@@ -87,18 +87,18 @@ struct Descriptor {
 /// The poller is made at the client's first operation. A child that is forked after that neither uses nor destroys
 /// the poller and the connection.
 template <typename C>
-concept PollableConnection = Connection<C> && std::constructible_from<typename C::Poller, C&> &&
+concept PollableConnection =
+    Connection<C> && std::constructible_from<typename C::Poller, C&> &&
     requires(C::Poller& poller, const Command& command, Deadline deadline, std::uint64_t tag,
              std::vector<Descriptor>& descriptors, std::string_view channel) {
-    poller.submit(command, deadline, tag);
-    poller.withdraw(tag);
-    { poller.poll(descriptors) } -> std::same_as<Deadline>;
-    { poller.next() } -> std::same_as<std::optional<Completion>>;
-    poller.subscribe(channel, deadline);
-    { poller.unsubscribe() }
-    noexcept;
-    { poller.next_message() } -> std::same_as<std::optional<Outcome>>;
-};
+        poller.submit(command, deadline, tag);
+        poller.withdraw(tag);
+        { poller.poll(descriptors) } -> std::same_as<Deadline>;
+        { poller.next() } -> std::same_as<std::optional<Completion>>;
+        poller.subscribe(channel, deadline);
+        { poller.unsubscribe() } noexcept;
+        { poller.next_message() } -> std::same_as<std::optional<Outcome>>;
+    };
 
 /// A connection that an asynchronous lock client accepts.
 template <typename C>

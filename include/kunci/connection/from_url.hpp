@@ -15,7 +15,7 @@ namespace kunci::detail {
 /// constructors of `DistributedLock`.
 template <typename Url, typename C>
 concept UrlFor = std::convertible_to<const Url&, std::string_view> &&
-    std::constructible_from<C, const Url&> && !std::convertible_to<const Url&, C>;
+                 std::constructible_from<C, const Url&> && !std::convertible_to<const Url&, C>;
 
 /// A URL as a parameter. It is always a temporary, so a constructor that takes it by `&&` wins against the one that only
 /// explains a mistake.
@@ -30,9 +30,7 @@ struct OptionsOf {
 };
 
 template <typename C>
-requires requires {
-    typename C::Options;
-}
+    requires requires { typename C::Options; }
 struct OptionsOf<C> {
     using Type = C::Options;
 };

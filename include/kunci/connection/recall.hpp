@@ -14,9 +14,8 @@ class Recall {
   public:
     /// Refers to a command that is already built.
     Recall(const Command& command)  // NOLINT: implicit, a command is a recall that is already built
-        : source_{&command}, make_{[](const void* source) {
-              return Command{*static_cast<const Command*>(source)};
-          }} {}
+        : source_{&command},
+          make_{[](const void* source) { return Command{*static_cast<const Command*>(source)}; }} {}
     /// Refers to a function object that builds the command. `maker()` must return a `Command`.
     template <std::invocable Maker>
     explicit Recall(Maker& maker)

@@ -27,7 +27,8 @@ struct OptionalOfResult : std::optional<Contained<Result>> {
         : std::optional<Contained<Result>>{tag, std::forward<decltype(arguments)>(arguments)...} {}
 
     template <typename Same>
-    requires std::is_same_v<std::remove_cvref_t<Same>, Result> OptionalOfResult& operator=(Same&& result) {
+        requires std::is_same_v<std::remove_cvref_t<Same>, Result>
+    OptionalOfResult& operator=(Same&& result) {
         this->emplace(std::forward<Same>(result));
         return *this;
     }

@@ -71,8 +71,6 @@ using WorkValue = decltype(call_work(std::declval<Work&>(), std::stop_token{}, s
 
 /// Whether `Value` stands for a coroutine that has yet to run.
 template <typename Value>
-concept Awaitable = requires(Value& value) {
-    value.await_ready();
-};
+concept Awaitable = requires(Value& value) { value.await_ready(); };
 
 }  // namespace kunci::detail

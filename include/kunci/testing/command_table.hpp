@@ -111,8 +111,7 @@ inline Reply beyond_the_model(const std::string& what) {
 /// Formats `bytes` as Redis does in an error: cut at the first zero byte, with spaces for line breaks.
 [[nodiscard]] inline std::string printable(std::string_view bytes, std::size_t longest) {
     std::string text{bytes.substr(0, std::min<std::size_t>(bytes.find('\0'), longest))};
-    std::ranges::replace_if(
-        text, [](char c) { return c == '\r' || c == '\n'; }, ' ');
+    std::ranges::replace_if(text, [](char c) { return c == '\r' || c == '\n'; }, ' ');
     return text;
 }
 

@@ -53,17 +53,22 @@ class FaultyConnection {
     Outcome execute(const Command& command, Deadline deadline) { return run(command, deadline, nullptr); }
 
     /// Same as the overload without a recall, but sends `recall` if the command times out.
-    Outcome execute(const Command& command, Deadline deadline,
-                    const Recall& recall) requires RecallingConnection<C> {
+    Outcome execute(const Command& command, Deadline deadline, const Recall& recall)
+        requires RecallingConnection<C>
+    {
         return run(command, deadline, &recall);
     }
 
     /// Adds `listener` to the wrapped connection.
-    void add_failover_listener(FailoverListener& listener) requires FailoverConnection<C> {
+    void add_failover_listener(FailoverListener& listener)
+        requires FailoverConnection<C>
+    {
         inner_->add_failover_listener(listener);
     }
     /// Removes `listener` from the wrapped connection.
-    void remove_failover_listener(FailoverListener& listener) noexcept requires FailoverConnection<C> {
+    void remove_failover_listener(FailoverListener& listener) noexcept
+        requires FailoverConnection<C>
+    {
         inner_->remove_failover_listener(listener);
     }
 

@@ -75,8 +75,7 @@ void use(kunci::LockOperations& locks, kunci::AsyncLockOperations& async, Servic
     service.locks->try_lock("k", {},
                             [](const kunci::CallbackError& /*error*/, kunci::CallbackLockGuard /*guard*/) {});
 #elif MISTAKE == 21  // or both in this order
-    service.locks->lock(
-        "k", {}, [](const auto& /*error*/, auto /*guard*/) {}, std::stop_token{});
+    service.locks->lock("k", {}, [](const auto& /*error*/, auto /*guard*/) {}, std::stop_token{});
 #elif MISTAKE == 22  // say what this time is for
     const auto guard = locks.lock("k", 2s);
 #elif MISTAKE == 23  // say what this time is for

@@ -2,7 +2,7 @@
 // No include guard and no undefining: it stands before kunci's headers, whose names must not meet these.
 
 #define major(device) ((device) >> 8)
-#define minor(device) ((device)&255)
+#define minor(device) ((device) & 255)
 #define OK 0
 #define TRUE 1
 #define FALSE 0

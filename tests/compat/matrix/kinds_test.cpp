@@ -179,11 +179,8 @@ TEST_F(Kinds, a_writer_that_only_sends_set_nx_gets_in_between_readers_that_overl
     }};
     EXPECT_TRUE(poll_until([&] { return milliseconds_left() > 0; }, patience));
     server.command({"HSET", "waiters-alive:{lock:k}", "quiet", "1"});  // so long ago that the rare gap is due
-    EXPECT_TRUE(poll_until(
-        [&] {
-            return server.cli({"SET", "lock:k", "other", "NX", "PX", "1"}) == "OK";
-        },
-        60s));
+    EXPECT_TRUE(
+        poll_until([&] { return server.cli({"SET", "lock:k", "other", "NX", "PX", "1"}) == "OK"; }, 60s));
 }
 
 TEST_F(Kinds, a_full_server_admits_no_reader_but_keeps_those_that_it_has) {

@@ -127,8 +127,7 @@ TEST_F(ProxyErrors, are_outlasted_by_a_guard_and_by_its_release) {
 
 TEST_F(ProxyErrors, have_the_codes_of_a_network_that_fails) {
     proxy.fail(100, "ERR Connection refused");
-    EXPECT_TRUE(fails_with(
-        Errc::connection_refused, [&] { return locks.lock("k"); }, "from a proxy"));
+    EXPECT_TRUE(fails_with(Errc::connection_refused, [&] { return locks.lock("k"); }, "from a proxy"));
     proxy.fail(100, "ERR Connection reset by peer");
     EXPECT_THROW(static_cast<void>(locks.lock("k")), ConnectionError);
 }
@@ -190,8 +189,7 @@ TEST_F(ProxyErrors, of_two_servers_of_a_redlock_are_waited_out) {
 TEST_F(ProxyErrors, that_are_unknown_end_a_wait_with_a_limit) {
     proxy.server().command({"SET", "lock:k", "other"});
     auto waiter = std::async(std::launch::async, [&] {
-        return fails_with(
-            Errc::server_refused, [&] { return locks.lock("k", {.wait_timeout = 1h}); }, novel);
+        return fails_with(Errc::server_refused, [&] { return locks.lock("k", {.wait_timeout = 1h}); }, novel);
     });
     EXPECT_TRUE(observer.await(Event::Kind::waiting));
     proxy.fail(1000, novel);
@@ -201,8 +199,7 @@ TEST_F(ProxyErrors, that_are_unknown_end_a_wait_with_a_limit) {
 TEST_F(ProxyErrors, that_are_unknown_end_a_wait_in_the_login_too) {
     Locks with_db = client(proxy.url() + "/1");
     proxy.fail(3, "unsupported command 'SELECT'", "SELECT");
-    EXPECT_TRUE(fails_with(
-        Errc::server_refused, [&] { return with_db.lock("k", endless); }, "SELECT"));
+    EXPECT_TRUE(fails_with(Errc::server_refused, [&] { return with_db.lock("k", endless); }, "SELECT"));
 }
 
 TEST_F(ProxyErrors, that_are_unknown_do_not_keep_a_client_from_its_scripts) {
@@ -222,10 +219,8 @@ TEST_F(ProxyErrors, like_the_noperm_of_dragonfly_lead_from_the_digest_of_a_scrip
     EXPECT_TRUE(locks.release(token));
 
     proxy.fail(1000, denial);
-    EXPECT_TRUE(fails_with(
-        Errc::acl_denied, [&] { return locks.lock("k", endless); }, denial));
-    EXPECT_TRUE(fails_with(
-        Errc::acl_denied, [&] { return store.get("data", FencingToken{1}); }, denial));
+    EXPECT_TRUE(fails_with(Errc::acl_denied, [&] { return locks.lock("k", endless); }, denial));
+    EXPECT_TRUE(fails_with(Errc::acl_denied, [&] { return store.get("data", FencingToken{1}); }, denial));
 }
 
 }  // namespace

@@ -120,8 +120,7 @@ TEST_F(KeysByIndex, fail_a_shared_lock_at_once_and_name_the_way_out) {
         for (const LockOptions& options : {LockOptions{.wait_timeout = TimeSpan::max(), .shared = true},
                                            LockOptions{.fencing = true, .limit = 2}}) {
             for (const char* words : {"KEYS array", "use exclusive locks", "script_check_enable"})
-                EXPECT_TRUE(fails_with(
-                    Errc::misconfigured, [&] { return locks.lock("k", options); }, words));
+                EXPECT_TRUE(fails_with(Errc::misconfigured, [&] { return locks.lock("k", options); }, words));
         }
         EXPECT_TRUE(locks.lock("k").release());
     }

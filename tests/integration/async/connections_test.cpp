@@ -49,9 +49,7 @@ TEST_F(AsyncConnections, are_made_from_urls) {
 TEST_F(AsyncConnections, refuse_the_urls_and_options_that_a_blocking_client_refuses) {
     const Executor executor = loop_.executor();
     const std::string url = server_.url();
-    EXPECT_EQ(words_of_refusal([&] {
-                  const AsyncDistributedLock bad{executor, "http://a"};
-              }),
+    EXPECT_EQ(words_of_refusal([&] { const AsyncDistributedLock bad{executor, "http://a"}; }),
               thrown_by<std::invalid_argument>([] { const RedisLock bad{"http://a"}; }).what());
     EXPECT_THROW((AsyncDistributedLock{executor, url, {.min_uptime = -1s}}), std::invalid_argument);
     EXPECT_THROW((AsyncRedlock{executor, url}), std::invalid_argument);

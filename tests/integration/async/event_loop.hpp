@@ -302,9 +302,8 @@ class OneServer : public ::testing::Test {
     void occupy() const { server_.command({"SET", "lock:k", "other", "PX", "60000"}); }
     /// Runs the loop until so many clients wait for "k" in the server's queue.
     [[nodiscard]] bool queue_reaches(std::int64_t length) {
-        return loop_.run_until([&] {
-            return server_.command({"ZCARD", "waiters-order:{lock:k}"}).integer() == length;
-        });
+        return loop_.run_until(
+            [&] { return server_.command({"ZCARD", "waiters-order:{lock:k}"}).integer() == length; });
     }
     /// Runs the loop until the observer has seen `kind` so many times.
     [[nodiscard]] bool observes(Event::Kind kind, std::size_t times = 1) {

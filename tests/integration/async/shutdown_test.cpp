@@ -394,7 +394,9 @@ TEST_F(AsyncLoopEnd, the_destructor_of_a_handler_may_start_operations) {
     call_after(doomed_->executor(), 1h, [owned = farewell(of_timer)] {});
     doomed_.reset();
     EXPECT_EQ(destructions, 2);
-    { const AsyncDistributedLock last = std::move(orphan_); }
+    {
+        const AsyncDistributedLock last = std::move(orphan_);
+    }
     EXPECT_FALSE(is_taken("of-waiter") || is_taken("of-timer") || is_taken("late"));
 }
 

@@ -168,7 +168,9 @@ TEST_P(LockConformance, does_not_pile_up_time_by_many_refreshes) {
 TEST_P(LockConformance, stays_taken_for_its_least_hold_however_early_it_is_released) {
     const LockOptions options{.ttl = 2s, .hold_at_least = 60s};
     EXPECT_TRUE(a_.lock("guard", options).release());
-    { const auto guard = a_.lock("scope", options); }
+    {
+        const auto guard = a_.lock("scope", options);
+    }
     auto token = a_.acquire("token", options);
     const LockToken copy = token;
     EXPECT_TRUE(a_.release(token));

@@ -200,8 +200,8 @@ class Sequence {
         if (what < 4) {
             const std::int64_t quiet =
                 bench_.now() + std::stoll(pick({"-29000", "-1000", "0", "9000", "9000"}));
-            command({"hset", alive_key, "gap", "due " + std::to_string(bench_.now() * 1000),
-                     "quiet", std::to_string(quiet * 1000)});
+            command({"hset", alive_key, "gap", "due " + std::to_string(bench_.now() * 1000), "quiet",
+                     std::to_string(quiet * 1000)});
         } else if (what < 5) {
             command({"rpush", key, "of another type"});
         } else if (what < 7) {

@@ -546,11 +546,8 @@ class HandOffRights : public ::testing::TestWithParam<Rights> {
     void expect_waiter_to_poll(Locks holder, Locks locks) {
         const LockToken held = holder.acquire("k", sleepy);
         Contender waiter{locks, polling};
-        ASSERT_TRUE(poll_until(
-            [&] {
-                return !server_.command({"ACL", "LOG"}).elements().empty();
-            },
-            in_the_end));
+        ASSERT_TRUE(
+            poll_until([&] { return !server_.command({"ACL", "LOG"}).elements().empty(); }, in_the_end));
         // The release comes some polls later. The try that follows the refusal would find an earlier one.
         const std::size_t before = server_.executed("evalsha");
         ASSERT_TRUE(poll_until([&] { return server_.executed("evalsha") >= before + 6; }, in_the_end));

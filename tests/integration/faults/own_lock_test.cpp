@@ -152,8 +152,7 @@ class Fiber {
         own_.uc_stack = {.ss_sp = stack_.data(), .ss_flags = 0, .ss_size = stack_.size()};
         own_.uc_link = &resumer_;
         starting = this;
-        ::makecontext(
-            &own_, [] { starting->body_(*starting); }, 0);
+        ::makecontext(&own_, [] { starting->body_(*starting); }, 0);
         resume();
     }
 

@@ -416,7 +416,7 @@ TEST(ProcessLife, threads_that_are_cancelled_with_many_commands_under_way_leave_
 // redis/hiredis#432
 TEST(ProcessLife, death_of_the_server_raises_no_sigpipe) {
     RedisServer server;
-    struct sigaction before {};
+    struct sigaction before{};
     ::sigaction(SIGPIPE, nullptr, &before);
     ASSERT_EQ(before.sa_handler, SIG_DFL) << "otherwise this test proves nothing";
     auto locks = client(server);
@@ -426,7 +426,7 @@ TEST(ProcessLife, death_of_the_server_raises_no_sigpipe) {
     std::error_code error;
     static_cast<void>(guard.release(error));  // whichever; what counts is that this process lives
     EXPECT_EQ(server.cli({"EXISTS", "lock:k"}), "0");
-    struct sigaction after {};
+    struct sigaction after{};
     ::sigaction(SIGPIPE, nullptr, &after);
     EXPECT_EQ(after.sa_handler, SIG_DFL);
 }

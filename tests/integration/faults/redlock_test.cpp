@@ -257,9 +257,8 @@ TEST(Redlock, refuses_servers_that_make_no_quorum) {
 
 // samcook/RedLock.net#29
 TEST(Redlock, refuses_an_even_number_and_says_why) {
-    const std::string what = kunci::test::words_of_refusal([] {
-        const Quorum locks{{"redis://a", "redis://b", "redis://c", "redis://d"}};
-    });
+    const std::string what = kunci::test::words_of_refusal(
+        [] { const Quorum locks{{"redis://a", "redis://b", "redis://c", "redis://d"}}; });
     EXPECT_NE(what.find("odd number"), std::string::npos) << what;
     EXPECT_NE(what.find("not 4"), std::string::npos) << what;
 }

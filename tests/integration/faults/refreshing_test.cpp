@@ -26,7 +26,9 @@ TEST(Refreshing, ends_with_its_guard_however_that_ends) {
         const auto is_free = [&](const char* key) {
             return server.command({"EXISTS", std::string{"lock:"} + key}).integer() == 0;
         };
-        { const auto destroyed = locks.lock("a", {.ttl = 60s}); }
+        {
+            const auto destroyed = locks.lock("a", {.ttl = 60s});
+        }
         EXPECT_TRUE(is_free("a"));
 
         auto from = locks.lock("b", {.ttl = 60s});

@@ -78,9 +78,7 @@ TEST_F(SharedMutex, unlock_of_another_thread_ends_a_tenure_whose_loss_is_not_not
 TEST_F(SharedMutex, timed_forms_wait_for_a_writer_as_long_as_they_are_told) {
     std::unique_lock writing{mutex_};
     elsewhere([&] {
-        EXPECT_GE(time_of([&] { EXPECT_TRUE(is_refused([&] {
-                                    return std::shared_lock{mutex_, 200ms};
-                                })); }),
+        EXPECT_GE(time_of([&] { EXPECT_TRUE(is_refused([&] { return std::shared_lock{mutex_, 200ms}; })); }),
                   190ms);
         const auto soon = std::chrono::system_clock::now() + 200ms;
         EXPECT_TRUE(is_refused([&] { return std::shared_lock{mutex_, soon}; }));

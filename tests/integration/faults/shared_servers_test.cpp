@@ -54,8 +54,7 @@ class SharedServers : public ::testing::Test {
 TEST_F(SharedServers, user_with_the_documented_rights_is_refused_nothing) {
     auto locks = client_with(sharing_with_hand_off + " ~fence*");
     for (const bool fencing : {false, true})
-        use_semaphore(
-            locks, [&] { return queue_reaches(server_, 1); }, fencing);
+        use_semaphore(locks, [&] { return queue_reaches(server_, 1); }, fencing);
     LockGuard reader = locks.lock("k", reading({.hold_at_least = 100ms}));
     Contender writer{locks, polling};
     ASSERT_TRUE(queue_reaches(server_, 1));

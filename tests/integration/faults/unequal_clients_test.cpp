@@ -129,9 +129,8 @@ TEST_F(UnequalClients, one_that_tries_once_gets_the_lock_beside_the_threads_of_o
 
 TEST_F(UnequalClients, another_library_gets_the_lock) {
     start_workers();
-    EXPECT_TRUE(is_served([&] {
-        return server_.cli({"SET", "lock:k", "foreign", "NX", "PX", "10"}) == "OK";
-    }));
+    EXPECT_TRUE(
+        is_served([&] { return server_.cli({"SET", "lock:k", "foreign", "NX", "PX", "10"}) == "OK"; }));
 }
 
 TEST_F(UnequalClients, one_without_hand_off_gets_the_lock) {

@@ -73,9 +73,8 @@ TEST_P(DefaultLog, lacks_healthy_locks_and_what_a_result_tells) {
 TEST_P(DefaultLog, lacks_a_key_that_lock_all_loses_while_it_waits) {
     Client locks = client();
     servers_.occupy("b");
-    auto both = std::async(std::launch::async, [&] {
-        return locks.lock_all({"a", "b"}, {.ttl = 5min, .wait_timeout = 1min});
-    });
+    auto both = std::async(std::launch::async,
+                           [&] { return locks.lock_all({"a", "b"}, {.ttl = 5min, .wait_timeout = 1min}); });
     ASSERT_TRUE(servers_.all_get("a"));
     ASSERT_TRUE(poll_until([&] { return servers_.keys() > 2; }, in_the_end));  // it stands in the queue
     const Guard witness = locks.lock("witness", {.ttl = 5min});

@@ -129,7 +129,9 @@ TEST_P(Outcomes, that_nobody_can_know_are_told_as_such_and_leave_no_orphan) {
 class UnknownOutcomes : public OnEachForm {
   protected:
     void TearDown() override {
-        { const Client last = std::move(locks_); }
+        {
+            const Client last = std::move(locks_);
+        }
         OnEachForm::TearDown();
     }
 

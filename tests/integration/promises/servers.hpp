@@ -75,17 +75,15 @@ class Servers {
     [[nodiscard]] bool is_taken(const std::string& key = "k") const { return owner(key) != "(nil)"; }
     /// For how long a quorum keeps the key.
     [[nodiscard]] std::chrono::milliseconds ttl_left(const std::string& key = "k") const {
-        auto times = ask([&](const Bench& each) {
-            return each.server.command({"PTTL", "lock:" + key}).integer();
-        });
+        auto times =
+            ask([&](const Bench& each) { return each.server.command({"PTTL", "lock:" + key}).integer(); });
         std::ranges::sort(times);
         return std::chrono::milliseconds{times.at(size() / 2)};
     }
     /// On how many servers the key is.
     [[nodiscard]] std::size_t copies(const std::string& key = "k") const {
-        return sum([&](const Bench& each) {
-            return each.server.command({"EXISTS", "lock:" + key}).integer();
-        });
+        return sum(
+            [&](const Bench& each) { return each.server.command({"EXISTS", "lock:" + key}).integer(); });
     }
     /// The number of keys on all servers together.
     [[nodiscard]] std::size_t keys() const {

@@ -13,9 +13,8 @@ class SeveralKeys : public OnEachForm {
     /// Starts a `lock_all` of "a" and "z", and returns when it has "a" and waits for a stranger's "z".
     std::future<Guard> wait_for_z(Client& locks, const LockOptions& options) {
         servers_.occupy("z");
-        auto result = std::async(std::launch::async, [&locks, options] {
-            return locks.lock_all({"z", "a"}, options);
-        });
+        auto result =
+            std::async(std::launch::async, [&locks, options] { return locks.lock_all({"z", "a"}, options); });
         EXPECT_TRUE(observer_.await(Kind::waiting));
         EXPECT_TRUE(servers_.all_get("a"));
         return result;
@@ -379,9 +378,8 @@ TEST_P(SeveralKeys, do_not_overtake_an_earlier_waiter_of_their_client) {
 TEST_P(SeveralKeys, succeed_though_the_wait_ends_during_a_try) {
     Client locks = relayed_client(observed(5min));
     servers_.each_relay([](Relay& relay) { relay.hold(Way::to_client); });
-    auto result = std::async(std::launch::async, [&] {
-        return locks.lock_all({"a", "b"}, {.ttl = 1h, .wait_timeout = 200ms});
-    });
+    auto result = std::async(std::launch::async,
+                             [&] { return locks.lock_all({"a", "b"}, {.ttl = 1h, .wait_timeout = 200ms}); });
     EXPECT_TRUE(observer_.await(Kind::failed)) << repeat_if_stalled(100ms);
     servers_.heal();
     EXPECT_TRUE(result.get().held());

@@ -39,7 +39,7 @@ class ClockRecord {
         std::int64_t wall;
     };
 
-    [[nodiscard]] const Look& last_before(std::int64_t when, std::int64_t Look::*clock) const {
+    [[nodiscard]] const Look& last_before(std::int64_t when, std::int64_t Look::* clock) const {
         const auto after = std::ranges::upper_bound(looks_, when, {}, clock);
         return after == looks_.begin() ? looks_.front() : *std::prev(after);
     }

@@ -150,10 +150,7 @@ class FaultSchedule {
              }},
             {"CLIENT PAUSE WRITE",
              [this] { during<test::PausedClients>("WRITE", std::chrono::seconds{60}); }},
-            {"CLIENT PAUSE ALL",
-             [this] {
-                 const test::PausedClients pause{server(), "ALL", stall()};
-             }},
+            {"CLIENT PAUSE ALL", [this] { const test::PausedClients pause{server(), "ALL", stall()}; }},
         };
     }
 

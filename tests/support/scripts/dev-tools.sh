@@ -82,7 +82,7 @@ missing_clang() {
 missing_lint_tools() {
     has_command clang-tidy-22 || echo clang-tidy-22
     has_command clang-query-22 || echo clang-tools-22
-    has_command clang-format || echo clang-format
+    has_command clang-format-22 || echo clang-format-22
 }
 
 # install_packages NAME...: with apt-get, nothing if there are no names.

@@ -38,8 +38,7 @@ struct HangingConnection {
 class BatchMutex : public ::testing::Test {
   protected:
     /// Starts a thread that notes its name under the mutex and calls `work`. Returns when `waiters` threads wait.
-    void add_waiter(
-        std::size_t waiters, std::string name, std::function<void()> work = [] {}) {
+    void add_waiter(std::size_t waiters, std::string name, std::function<void()> work = [] {}) {
         threads_.emplace_back([this, name = std::move(name), work = std::move(work)] {
             const std::lock_guard lock{mutex_};
             EXPECT_TRUE(mutex_.held());

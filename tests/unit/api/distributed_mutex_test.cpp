@@ -204,7 +204,9 @@ TEST(DistributedMutex, leaves_nothing_taken_when_it_backs_off) {
     DistributedMutex c{bench.locks, "c"};
     EXPECT_EQ(std::try_lock(a, b, c), 2);
     EXPECT_FALSE(bench.exists("lock:a") || bench.exists("lock:b"));
-    { const std::scoped_lock both{a, b}; }
+    {
+        const std::scoped_lock both{a, b};
+    }
     EXPECT_TRUE(bench.exists("lock:a") && bench.exists("lock:b"));
 }
 

@@ -44,8 +44,7 @@ class RunEvery : public ::testing::Test {
     using Work = std::function<void(const std::stop_token&)>;
 
     /// Starts an instance of an hourly job, and returns when it sleeps.
-    void start(
-        LockOperations& locks, Work work = [](const std::stop_token&) {}) {
+    void start(LockOperations& locks, Work work = [](const std::stop_token&) {}) {
         instances_.emplace_back([this, &locks, work = std::move(work)](const std::stop_token& shutdown) {
             run_every(locks, "job", 1h, {.retry_interval = 5s, .cancel = shutdown},
                       [&](const std::stop_token& stop) {

@@ -42,7 +42,9 @@ void defer_again_and_again(const std::stop_token& stop, std::atomic<int>& inside
     while (!stop.stop_requested()) {
         const ForkDeferred outer;
         ++inside;
-        { const ForkDeferred inner; }
+        {
+            const ForkDeferred inner;
+        }
         std::this_thread::yield();
         --inside;
     }

@@ -42,8 +42,7 @@ class TenureTest : public testing::Test {
     }
 
     /// As its holder does it; `meanwhile` happens before the answer comes.
-    LeaseRelease release(
-        const kunci::Outcome& outcome, const std::function<void()>& meanwhile = [] {}) {
+    LeaseRelease release(const kunci::Outcome& outcome, const std::function<void()>& meanwhile = [] {}) {
         auto lease = tenure_.begin_release();
         lease.release(now_, now_ + 1s);
         const Request request = lease.next_request(now_).value();

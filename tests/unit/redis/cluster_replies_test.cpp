@@ -76,9 +76,7 @@ TEST(SlotRanges, have_the_asked_host_where_none_is_announced) {
 }
 
 TEST(SlotRanges, are_refused_with_a_reason) {
-    const auto code_of = [](const Reply& reply) {
-        return trouble_of(cluster::answer_in(reply, "h")).code;
-    };
+    const auto code_of = [](const Reply& reply) { return trouble_of(cluster::answer_in(reply, "h")).code; };
     const Reply node = announced(Reply::string("a"), 1);
     EXPECT_EQ(code_of(Reply::error("ERR This instance has cluster support disabled")), Errc::misconfigured);
     EXPECT_EQ(code_of(Reply::error("NOPERM no permissions")), Errc::acl_denied);
@@ -118,8 +116,7 @@ TEST(SlotRanges, may_have_each_slot_apart_and_a_limited_number_of_nodes) {
     cluster::SlotTable table;
     EXPECT_TRUE(table.replace(answer_with(2000, 6000).value(), {}).empty());
     EXPECT_EQ(table.masters().size(), 2000U);
-    EXPECT_EQ(trouble_of(answer_with(2001, 1)).why,
-              "its table has more than 2000 masters or 8000 nodes");
+    EXPECT_EQ(trouble_of(answer_with(2001, 1)).why, "its table has more than 2000 masters or 8000 nodes");
     EXPECT_EQ(trouble_of(answer_with(2000, 6001)).code, Errc::misconfigured);
 }
 

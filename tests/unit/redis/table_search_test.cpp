@@ -33,12 +33,11 @@ class TableSearchTest : public ::testing::Test {
     }
 
     ModelSearch client(std::string_view seeds) {
-        return {
-            seeds, [this](char node) {
-                const Trouble refused{Errc::connection_refused, "refused"};
-                const auto found = answers_.find(node);
-                return found != answers_.end() ? found->second : std::unexpected{refused};
-            }};
+        return {seeds, [this](char node) {
+                    const Trouble refused{Errc::connection_refused, "refused"};
+                    const auto found = answers_.find(node);
+                    return found != answers_.end() ? found->second : std::unexpected{refused};
+                }};
     }
     /// Returns a client that has had its table for a while.
     ModelSearch running(std::string_view seeds) {

@@ -101,7 +101,9 @@ TEST_F(Orphans, of_a_guard_that_was_released_are_removed) {
 }
 
 TEST_F(Orphans, of_a_guard_whose_scope_has_ended_are_removed) {
-    { const auto guard = guard_in_doubt(); }
+    {
+        const auto guard = guard_in_doubt();
+    }
     expect_orphan_to_be_removed(2);
 }
 

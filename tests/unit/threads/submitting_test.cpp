@@ -190,7 +190,9 @@ TEST_F(SubmittingTest, ends_what_can_be_ended_when_it_is_destroyed) {
     Connection::Calls calls;
     for (const char* name : {"A", "B"}) submit(calls, name);
     server_.await_question(1);
-    { const Connection gone{std::move(connection_)}; }
+    {
+        const Connection gone{std::move(connection_)};
+    }
     EXPECT_EQ(server_.asked(), std::vector<std::string>{"A"});
 }
 

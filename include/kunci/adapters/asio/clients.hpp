@@ -22,8 +22,8 @@ namespace detail::asio {
 
 template <typename Net, EventLoopConnection C>
 [[nodiscard]] AsioClient<Net>::Handle make_client(const typename Net::Executor& executor,
-                                                           std::vector<C> connections, bool is_quorum,
-                                                           ClientOptions options) {
+                                                  std::vector<C> connections, bool is_quorum,
+                                                  ClientOptions options) {
     std::unique_ptr<Nodes> nodes;
     if constexpr (AsyncConnection<C>) {
         nodes.reset(new CallbackNodes<C>{std::move(connections)});
@@ -78,8 +78,8 @@ class BasicAsyncDistributedLock : public BasicAsyncLockOperations<Net> {
     ///
     ///     kunci::AsyncDistributedLock locks{executor, url, {.tls_ca_file = "ca.pem"}, {.key_prefix = "shop:"}};
     template <std::same_as<HiredisOptions> Options = HiredisOptions>
-    BasicAsyncDistributedLock(const Net::Executor& executor, detail::OneUrl&& url,
-                              const Options& connection, ClientOptions options = ClientOptions())
+    BasicAsyncDistributedLock(const Net::Executor& executor, detail::OneUrl&& url, const Options& connection,
+                              ClientOptions options = ClientOptions())
         : BasicAsyncLockOperations<Net>{detail::asio::make_client<Net>(
               executor, detail::connections_from({url.text}, connection), false, std::move(options))} {}
 
@@ -123,8 +123,8 @@ class BasicAsyncRedlock : public BasicAsyncLockOperations<Net> {
 
     /// \private
     template <typename = void>
-    KUNCI_REFUSED_OPTIONS BasicAsyncRedlock(const Net::Executor&, const detail::Urls&,
-                                            detail::AnyOptions, detail::AnyOptions = {});
+    KUNCI_REFUSED_OPTIONS BasicAsyncRedlock(const Net::Executor&, const detail::Urls&, detail::AnyOptions,
+                                            detail::AnyOptions = {});
 };
 
 namespace detail::asio {

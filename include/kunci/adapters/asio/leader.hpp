@@ -33,7 +33,7 @@ struct EndOfTerm {
 /// Runs `work` in one `Scope` after the other, for as long as each ends by a loss.
 template <typename Net, typename Work>
 [[nodiscard]] Net::template Awaitable<void> run_terms(typename AsioClient<Net>::Handle client,
-                                                               AcquireArguments arguments, Work work) {
+                                                      AcquireArguments arguments, Work work) {
     for (bool was_lost = true; was_lost;) {
         // A cancellation may have met the loss. Asio itself would throw only if the caller has not switched that off.
         const auto state = co_await Net::cancellation_state;

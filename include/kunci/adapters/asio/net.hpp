@@ -50,9 +50,8 @@ struct StandaloneAsio {
 
     /// False for `any_completion_executor`, which cannot promise to run a function later.
     template <typename Any>
-    static constexpr bool can_post = requires(const Any& executor, void (*function)()) {
-        ::asio::post(executor, function);
-    };
+    static constexpr bool can_post =
+        requires(const Any& executor, void (*function)()) { ::asio::post(executor, function); };
     static void post(const auto& executor, auto function) { ::asio::post(executor, std::move(function)); }
     static void dispatch(const auto& executor, auto function) {
         ::asio::dispatch(executor, std::move(function));

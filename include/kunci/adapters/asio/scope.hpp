@@ -28,9 +28,7 @@ namespace kunci::detail::asio {
 
 /// Tells an awaitable from what a plain function returns, such as a string.
 template <typename T>
-concept LooksAwaitable = !std::is_copy_constructible_v<T> && requires {
-    typename T::value_type;
-};
+concept LooksAwaitable = !std::is_copy_constructible_v<T> && requires { typename T::value_type; };
 
 /// Returns the awaitable that `work` is, or makes.
 template <typename Net, typename Work, typename Guard>
@@ -207,12 +205,12 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
         const bool has_guard = GuardAccess::tenure_of(guard_) == tenure_;
         if (!has_guard) set_loss_line(LossLine::at_once);
         const bool was_held = has_guard && guard_.held();
-        guard_.release(Net::bind_executor(strand_, [self = this->shared_from_this(), was_held](
-                                                       Net::ErrorCode error, bool was_ours) {
-            if (was_held && !error && !was_ours) self->note_loss();
-            if (error) self->set_loss_line(LossLine::at_once);
-            self->end();
-        }));
+        guard_.release(Net::bind_executor(
+            strand_, [self = this->shared_from_this(), was_held](Net::ErrorCode error, bool was_ours) {
+                if (was_held && !error && !was_ours) self->note_loss();
+                if (error) self->set_loss_line(LossLine::at_once);
+                self->end();
+            }));
     }
 
     /// Part of the work may have run beside another holder, so its value does not count.

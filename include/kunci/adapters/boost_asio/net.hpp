@@ -50,9 +50,8 @@ struct BoostAsio {
 
     /// False for `any_completion_executor`, which cannot promise to run a function later.
     template <typename Any>
-    static constexpr bool can_post = requires(const Any& executor, void (*function)()) {
-        ::boost::asio::post(executor, function);
-    };
+    static constexpr bool can_post =
+        requires(const Any& executor, void (*function)()) { ::boost::asio::post(executor, function); };
     static void post(const auto& executor, auto function) {
         ::boost::asio::post(executor, std::move(function));
     }

@@ -56,15 +56,25 @@ class KUNCI_KEEP_IF_AWAITED BasicCallbackLockGuard {
     [[nodiscard]] std::stop_token stop_token() const { return guard_.stop_token(); }
     /// Returns the number with which a resource can reject earlier holders. It is empty unless the option `fencing` was
     /// set.
-    [[nodiscard]] FencingToken fencing_token() const requires(!IsMulti) { return guard_.fencing_token(); }
+    [[nodiscard]] FencingToken fencing_token() const
+        requires(!IsMulti)
+    {
+        return guard_.fencing_token();
+    }
     /// Returns the fencing token of the lock `key`. It is empty unless the option `fencing` was set. Throws
     /// `std::invalid_argument` if `key` is not among the locks.
-    [[nodiscard]] FencingToken fencing_token(std::string_view key) const requires IsMulti {
+    [[nodiscard]] FencingToken fencing_token(std::string_view key) const
+        requires IsMulti
+    {
         return guard_.fencing_token(key);
     }
     /// Returns the key and the secret of the lock. The token does not keep the lock alive. REQUIRES: the guard was
     /// given a lock, and was not moved from.
-    [[nodiscard]] LockToken token() const requires(!IsMulti) { return guard_.token(); }
+    [[nodiscard]] LockToken token() const
+        requires(!IsMulti)
+    {
+        return guard_.token();
+    }
 
     /// Releases the lock. The result says whether the lock was held until now. The guard need not live until the result
     /// comes, so do not move it into the callback.
@@ -74,7 +84,7 @@ class KUNCI_KEEP_IF_AWAITED BasicCallbackLockGuard {
     /// A guard that is default-constructed, moved from, or the result of a failure has no client. Its callback runs
     /// inside this call.
     template <typename... Callback>
-    requires detail::callback::CallbackOrNone<Callback...>
+        requires detail::callback::CallbackOrNone<Callback...>
     auto release(Callback&&... callback) {
         using Release = detail::asio::ReleaseGuard;
         detail::callback::Request<Release> request{owner_ ? owner_->shared_from_this() : nullptr,

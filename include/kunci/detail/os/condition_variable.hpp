@@ -30,21 +30,13 @@ class ConditionVariable {
     }
     ConditionVariable(const ConditionVariable&) = delete;
     ConditionVariable& operator=(const ConditionVariable&) = delete;
-    ~ConditionVariable() {
-        ::pthread_cond_destroy(&condition_);
-    }
+    ~ConditionVariable() { ::pthread_cond_destroy(&condition_); }
 
-    void notify_one() noexcept {
-        ::pthread_cond_signal(&condition_);
-    }
-    void notify_all() noexcept {
-        ::pthread_cond_broadcast(&condition_);
-    }
+    void notify_one() noexcept { ::pthread_cond_signal(&condition_); }
+    void notify_all() noexcept { ::pthread_cond_broadcast(&condition_); }
 
     // No wait is noexcept, since each is a cancellation point.
-    void wait(Lock& lock) {
-        ::pthread_cond_wait(&condition_, mutex_of(lock));
-    }
+    void wait(Lock& lock) { ::pthread_cond_wait(&condition_, mutex_of(lock)); }
 
     template <typename Predicate>
     void wait(Lock& lock, Predicate holds) {

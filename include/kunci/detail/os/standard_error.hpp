@@ -31,11 +31,11 @@ struct FileIdentity {
 };
 
 [[nodiscard]] inline std::optional<FileIdentity> identity_of(int fd) noexcept {
-    struct stat status {};
+    struct stat status{};
     if (::fstat(fd, &status) != 0) return std::nullopt;
     FileIdentity file{status.st_dev, status.st_ino, static_cast<mode_t>(status.st_mode & S_IFMT), 0};
 #if defined(KUNCI_OS_LINUX_CALLS) && defined(STATX_BTIME)
-    struct statx more {};
+    struct statx more{};
     if (S_ISREG(file.type) && ::statx(fd, "", AT_EMPTY_PATH, STATX_BTIME, &more) == 0 &&
         (more.stx_mask & STATX_BTIME) != 0)
         file.born_at = more.stx_btime.tv_sec * 1'000'000'000 + more.stx_btime.tv_nsec;

@@ -73,8 +73,7 @@ class Call final : public AsyncCall,
         const auto call = std::make_shared<Call>(client, std::move(operation), std::move(handler),
                                                  std::move(finish), throws);
         call->handler_.on_cancel([&] {
-            return [weak = std::weak_ptr{call},
-                    host = client->weak_from_this()](Net::CancellationType type) {
+            return [weak = std::weak_ptr{call}, host = client->weak_from_this()](Net::CancellationType type) {
                 if (!Operation::is_acquire && !allows_effects(type)) return;
                 const auto cancelled = weak.lock();
                 if (!cancelled) return;

@@ -45,8 +45,7 @@ concept HasIoContext = std::is_convertible_v<decltype(std::declval<const Any&>()
 
 /// Returns an I/O executor that runs functions inside `executor`. `for_io` serves if that has no context.
 template <typename Net, typename Any>
-[[nodiscard]] Net::Executor io_executor_of(const Any& executor,
-                                                    const typename Net::Executor& for_io) {
+[[nodiscard]] Net::Executor io_executor_of(const Any& executor, const typename Net::Executor& for_io) {
     if constexpr (std::is_convertible_v<Any, typename Net::Executor>) {
         return executor;
     } else if constexpr (HasIoContext<Net, Any>) {

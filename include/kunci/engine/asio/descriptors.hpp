@@ -105,7 +105,7 @@ class Descriptors {
         if (fd >= 0 && ::dup2(silent.fd(), fd) >= 0) ::fcntl(fd, F_SETFD, FD_CLOEXEC);
     }
 
-    void await(Watched& watched, bool Watched::*awaits, bool Descriptor::*has,
+    void await(Watched& watched, bool Watched::* awaits, bool Descriptor::* has,
                const std::weak_ptr<Host>& host) {
         if (watched.*awaits) return;
         const auto what = has == &Descriptor::has_input ? Net::StreamDescriptor::wait_read

@@ -126,7 +126,7 @@ class PolledNodes final : public NodesOf<C> {
     }
 
     void note_end_of_loop() noexcept override {
-        if constexpr (requires(C::Poller & poller) { poller.note_end_of_loop(); }) {
+        if constexpr (requires(C::Poller& poller) { poller.note_end_of_loop(); }) {
             for (Link& each : links_) each.poller.note_end_of_loop();
         }
     }

@@ -26,9 +26,9 @@ class AcquireOperation final : public Operation {
     /// Throws `std::invalid_argument` for a bad key.
     AcquireOperation(LoopClient& client, const Call& call, std::string_view key, LockOptions options,
                      AcquirePurpose purpose)
-        : Operation{client, call,
-                    options.wait_timeout > TimeSpan{} ? protocol::Lane::first_tries
-                                                      : protocol::Lane::single_tries},
+        : Operation{
+              client, call,
+              options.wait_timeout > TimeSpan{} ? protocol::Lane::first_tries : protocol::Lane::single_tries},
           key_{client.options.key_prefix, key},
           options_{std::move(options)},
           purpose_{purpose},

@@ -22,8 +22,8 @@ namespace kunci::detail::protocol {
 class LeaseName {
   public:
     LeaseName(std::string_view key, std::string_view token, Duration lock_delay)
-        : bytes_{new char[key.size() + token.size() +
-                          (lock_delay != Duration::zero() ? sizeof lock_delay : 0)]},
+        : bytes_{
+              new char[key.size() + token.size() + (lock_delay != Duration::zero() ? sizeof lock_delay : 0)]},
           key_size_{static_cast<std::uint32_t>(key.size())},
           token_size_{static_cast<std::uint16_t>(token.size())},
           has_delay_{lock_delay != Duration::zero()} {

@@ -61,7 +61,7 @@ class DefaultLog {
         PerProcess<Throttles> throttles;
     };
 
-    [[gnu::cold]] void write(protocol::LineThrottle Throttles::*which, std::string_view words,
+    [[gnu::cold]] void write(protocol::LineThrottle Throttles::* which, std::string_view words,
                              TimePoint now) noexcept try {
         KUNCI_ASSERT(is_on());
         Throttles& throttles = output_->throttles.get();

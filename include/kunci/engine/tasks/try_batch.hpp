@@ -65,9 +65,9 @@ class TryBatch {
     /// A key that fails here is acquired alone, and only that is reported.
     struct Try final : Together::Part {
         Try(TryBatch& batch, Client& client, LockKey&& its_key, const LockOptions& options)
-            : Part{batch.together_}, key{std::move(its_key)}, task{client,        *this,
-                                                                   key,           options,
-                                                                   batch.policy_, {.tells_failure = false}} {
+            : Part{batch.together_},
+              key{std::move(its_key)},
+              task{client, *this, key, options, batch.policy_, {.tells_failure = false}} {
             task.begin(client.clock.now());
         }
         std::optional<TimePoint> advance() override { return task.advance(); }

@@ -114,9 +114,8 @@ class RealConnection::Subscription {
     [[nodiscard]] bool subscribe(std::string_view channel, Deadline deadline) {
         assert(!channel_);
         channel_ = channel;
-        connection_.server->subscribe(*channel_, [this](const Reply& message) {
-            inbox_.add(connection_, {0, message});
-        });
+        connection_.server->subscribe(
+            *channel_, [this](const Reply& message) { inbox_.add(connection_, {0, message}); });
         inbox_.add(connection_, {0, Reply::nil()});  // the confirmation takes a round trip too
         return next(deadline) && !is_closed_;
     }

@@ -89,11 +89,11 @@ class Shrink {
     }
 
     template <typename Value>
-    void reset(Value Scenario::*field, const Value& plain) {
+    void reset(Value Scenario::* field, const Value& plain) {
         if (scenario().*field != plain) attempt([&](Scenario& s) { s.*field = plain; });
     }
     template <typename Part, typename Value>
-    void reset(std::vector<Part> Scenario::*parts, std::size_t index, Value Part::*field,
+    void reset(std::vector<Part> Scenario::* parts, std::size_t index, Value Part::* field,
                const Value& plain) {
         if ((scenario().*parts)[index].*field != plain)
             attempt([&](Scenario& s) { (s.*parts)[index].*field = plain; });

@@ -26,7 +26,7 @@ struct Change {
 
 [[nodiscard]] inline std::map<Duration, Change> changes_of(const LockHistory& lock) {
     std::map<Duration, Change> changes;
-    const auto count = [&](std::int64_t Change::*number, Span span) {
+    const auto count = [&](std::int64_t Change::* number, Span span) {
         if (span.length() <= Duration::zero()) return;
         ++(changes[span.from].*number);
         --(changes[span.to].*number);

@@ -34,8 +34,7 @@ class HeartbeatPlanTest : public ::testing::Test {
             swept_.push_back(server);
             return now_;
         };
-        next_review_at_ = plan_.end_review(
-            now_, [&](const Key& key) { chosen.push_back(key.guard); }, sweep);
+        next_review_at_ = plan_.end_review(now_, [&](const Key& key) { chosen.push_back(key.guard); }, sweep);
         return chosen;
     }
 

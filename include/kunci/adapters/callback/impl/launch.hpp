@@ -21,9 +21,7 @@ namespace kunci::detail::callback {
 
 /// The braces keep a generic lambda from being instantiated for a type that it never gets.
 template <typename Callback>
-concept TakesOptional = requires(Callback callback) {
-    callback(CallbackError{}, {std::nullopt});
-};
+concept TakesOptional = requires(Callback callback) { callback(CallbackError{}, {std::nullopt}); };
 
 /// A pointer, or a wrapper such as `std::function`.
 template <typename Callback>
@@ -59,7 +57,7 @@ template <typename First, typename... More>
 concept InWrongOrder = !std::same_as<First, std::stop_token> || sizeof...(More) > 0;
 
 template <typename Result = void, typename Operation, typename First, typename Second, typename... More>
-requires InWrongOrder<First, More...>
+    requires InWrongOrder<First, More...>
 void launch(const Request<Operation>& /*request*/, const First& /*first*/, const Second& /*second*/,
             const More&... /*more*/) {
     static_assert(sizeof(First) == 0,

@@ -111,13 +111,13 @@ class HoldersTally {
     }
 
   private:
-    [[nodiscard]] std::size_t count(bool LockHolders::*flag) const {
+    [[nodiscard]] std::size_t count(bool LockHolders::* flag) const {
         return algo::count_if(answers_, [flag](const LockHolders& each) { return each.*flag; });
     }
 
     /// Returns the largest value that a quorum of `items` reaches.
     template <typename Item, typename Value>
-    [[nodiscard]] Value of_quorum(const std::vector<Item>& items, Value Item::*member) const {
+    [[nodiscard]] Value of_quorum(const std::vector<Item>& items, Value Item::* member) const {
         std::vector<Value> values;
         for (const Item& each : items) values.push_back(each.*member);
         std::ranges::sort(values, std::greater{});

@@ -100,7 +100,7 @@ class NodeOrder {
     }
 
     /// Sets a flag of `node`, if that is known.
-    void mark(const HostAndPort& node, bool Entry::*flag, bool value = true) noexcept {
+    void mark(const HostAndPort& node, bool Entry::* flag, bool value = true) noexcept {
         if (const auto entry = find(node); entry != entries_.end()) (*entry).*flag = value;
     }
 
