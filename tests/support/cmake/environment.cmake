@@ -19,6 +19,10 @@ endif()
 # Nearly each test starts a server, and would wait 1.5 s for its first lock. The tests of that wait switch it on.
 kunci_set_for_tests(KUNCI_RESTART_GRACE off)
 
+if(KUNCI_BRIEF_TESTS)
+    kunci_set_for_tests(KUNCI_TEST_BRIEF 1)
+endif()
+
 if(KUNCI_SANITIZE STREQUAL "thread")
     kunci_set_for_tests(TSAN_OPTIONS atexit_sleep_ms=100)  # a second otherwise, for each of hundreds of tests
 elseif(KUNCI_SANITIZE STREQUAL "address")

@@ -40,12 +40,8 @@ endfunction()
 # kunci_discover(<target> <label> <prefix> [<property> <value>]... <option of gtest_discover_tests>...)
 function(kunci_discover target label prefix)
     kunci_suite_needs(${label} ${target})
-    set(brief unset:)
-    if(KUNCI_BRIEF_TESTS)
-        set(brief set:1)
-    endif()
     gtest_discover_tests(${target} TEST_PREFIX ${prefix}. NO_PRETTY_VALUES DISCOVERY_TIMEOUT ${KUNCI_HANG_LIMIT}
-        PROPERTIES LABELS ${label} TIMEOUT ${KUNCI_HANG_LIMIT} ENVIRONMENT_MODIFICATION KUNCI_TEST_BRIEF=${brief} ${ARGN})
+        PROPERTIES LABELS ${label} TIMEOUT ${KUNCI_HANG_LIMIT} ${ARGN})
 endfunction()
 
 # kunci_add_gtest(<folder> [HEADER_ONLY] [<source>...]): for the folder a/b, the program kunci_b_tests. Its tests have
