@@ -29,10 +29,12 @@ TEST_P(Refreshing, leaves_nothing_behind_a_release_though_the_link_is_slow_and_u
     int released_in_time = 0;
     bool is_released = false;
     for (int i = 0; i < 25; ++i) {
-        Guard guard = locks.lock("k", {.ttl = 60ms, .wait_timeout = 10s});
-        let_pass(15ms);
         std::error_code error;
-        is_released = guard.release(error);
+        std::optional<Guard> guard = locks.lock("k", {.ttl = 60ms, .wait_timeout = 10s}, error);
+        // So short a lease may end before the lock reaches its callback.
+        ASSERT_TRUE(guard || error == Errc::lease_lost) << error.message();
+        let_pass(15ms);
+        is_released = guard && guard->release(error);
         if (!is_released) continue;
         ++released_in_time;
         ASSERT_FALSE(servers_.is_taken());
