@@ -19,6 +19,6 @@ endif()
 
 add_library(kunci_shop_proto STATIC EXCLUDE_FROM_ALL "${generated}/shop.pb.cc" "${generated}/shop.grpc.pb.cc")
 target_compile_features(kunci_shop_proto PUBLIC cxx_std_23)
-target_compile_options(kunci_shop_proto PUBLIC $<$<CXX_COMPILER_ID:GNU>:-Wno-cpp>)  # Debian 12's Abseil includes <ciso646>
+target_compile_options(kunci_shop_proto PUBLIC -Wno-cpp)  # Debian 12's Abseil includes <ciso646>
 target_include_directories(kunci_shop_proto SYSTEM PUBLIC "${generated}")
 target_link_libraries(kunci_shop_proto PUBLIC gRPC::grpc++)

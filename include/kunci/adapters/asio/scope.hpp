@@ -54,8 +54,8 @@ using GuardFor = std::conditional_t<std::is_same_v<Arguments, AcquireArguments>,
 
 /// What `Work` returns.
 template <typename Net, typename Arguments, typename Work>
-using ValueOf = typename decltype(awaitable_of<Net>(std::declval<Work&>(),
-                                                    std::declval<GuardFor<Net, Arguments>&>()))::value_type;
+using ValueOf =
+    decltype(awaitable_of<Net>(std::declval<Work&>(), std::declval<GuardFor<Net, Arguments>&>()))::value_type;
 
 /// Whether `thrown` only says that an operation was cancelled.
 template <typename Net>
