@@ -58,7 +58,7 @@ class RoundRobin {
     const TcpListener listener_{[this](const TcpListener& listener) { accept_clients(listener); }};
 };
 
-class Balancer : public testing::Test {
+class Balancer : public ::testing::Test {
   protected:
     void expect_finding(std::vector<const RedisServer*> turns, const std::string& words) const {
         const RoundRobin balancer{std::move(turns)};

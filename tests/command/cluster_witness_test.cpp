@@ -20,7 +20,7 @@ std::string url_with(std::initializer_list<const PlayedNode*> seeds) {
 }
 
 /// Two masters that agree, and a third node for each test to spoil. The lock "a" is held.
-class ClusterWitnesses : public testing::Test {
+class ClusterWitnesses : public ::testing::Test {
   public:
     ClusterWitnesses() {
         tell_both({{low, "one", one.port()}, {high, "two", two.port()}});

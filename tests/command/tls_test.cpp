@@ -25,7 +25,7 @@ using namespace std::chrono_literals;
 constexpr const char* accept_anybody = "--tls-dangerously-accept-anybody";
 
 /// Servers as some providers host them: the certificate is from a private authority, and for another name.
-class HostedRedis : public testing::Test {
+class HostedRedis : public ::testing::Test {
   protected:
     HostedRedis() {
         const Certificate authority{{.subject = "private", .names = ""}};

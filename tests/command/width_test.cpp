@@ -94,7 +94,7 @@ TEST(Table, takes_more_lines_where_it_is_narrow) {
               "             held\n");
 }
 
-class LongLocks : public testing::Test {
+class LongLocks : public ::testing::Test {
   protected:
     const std::string key_ = "tenant:4711:invoice:2027-01-02:00042:pdf";
     const std::string label_ = "being edited by user 42 on billing-7f9c8d6b5-x2x9z.prod.internal";
