@@ -32,8 +32,8 @@
 
 namespace kunci::test {
 
-/// Asks `done` again every millisecond, for what the system offers no event for; false if `longest_wait` passed
-/// first.
+/// Asks `done` again and again, for what the system offers no event for; false if `longest_wait` passed first.
+/// The pause grows with the wait, up to 10 ms: many tests that poll each millisecond keep a processor busy.
 template <typename Predicate>
 bool poll_until(Predicate done, const Patience& longest_wait,
                 std::chrono::milliseconds pause = std::chrono::milliseconds{1}) {
@@ -42,7 +42,9 @@ bool poll_until(Predicate done, const Patience& longest_wait,
         const bool last = longest_wait.is_over(start);
         if (done()) return true;
         if (last) return false;
-        ::poll(nullptr, 0, static_cast<int>(pause.count()));
+        const auto waited = std::chrono::floor<std::chrono::milliseconds>(SteadyClock::now() - start);
+        const auto grown = std::min(waited / 20, std::chrono::milliseconds{10});
+        ::poll(nullptr, 0, static_cast<int>(std::max(pause, grown).count()));
     }
 }
 
