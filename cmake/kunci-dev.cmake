@@ -58,6 +58,10 @@ if(NOT KUNCI_SANITIZE OR CMAKE_CXX_COMPILER_ID MATCHES "Clang")
 endif()
 target_compile_options(kunci_dev_settings INTERFACE ${kunci_sanitizers})
 target_link_options(kunci_dev_settings INTERFACE ${kunci_sanitizers})
+# Line numbers for the reports cost a seventh of the time to compile. A brief build's reports name only the functions.
+if(KUNCI_SANITIZE AND NOT KUNCI_BRIEF_TESTS)
+    target_compile_options(kunci_dev_settings INTERFACE -g1)
+endif()
 
 if(KUNCI_COVERAGE)
     if(NOT CMAKE_CXX_COMPILER_ID MATCHES "Clang")

@@ -2,6 +2,7 @@
 #include "fixtures.hpp"
 #include "program.hpp"
 #include "support/redis_server.hpp"
+#include "support/rounds.hpp"
 
 #include <gtest/gtest.h>
 
@@ -65,7 +66,7 @@ TEST_F(TypedWords, reach_the_key_and_the_label_of_a_run) {
     const char* script =
         "local key = redis.call('keys', '*')[1] return key .. '|' .. redis.call('get', key):sub(34) .. '|' "
         ".. math.ceil(redis.call('ttl', key) / 3600)";
-    for (int round = 0; round < 120; ++round) {
+    for (int round = 0; round < share_of_rounds(120); ++round) {
         const std::string key = odd_key();
         const std::string prefix = odd_text();
         const std::string label = odd_key();
@@ -84,7 +85,7 @@ TEST_F(TypedWords, reach_the_key_and_the_label_of_a_run) {
 
 TEST_F(TypedWords, reach_the_keys_of_status_release_and_break) {
     const std::string token(32, 'a');
-    for (int round = 0; round < 60; ++round) {
+    for (int round = 0; round < share_of_rounds(60); ++round) {
         const std::string prefix = odd_text();
         const std::string key = odd_key();
         const std::string foreign_token = odd_key();
@@ -134,7 +135,7 @@ TEST_F(TypedWords, in_any_order_get_an_answer_or_an_error_without_the_password) 
         Arguments options = completions({subcommand});
         // The first two never end, and the third could name a server that is not the test's.
         for (const char* each : {"--watch", "--restart", "--redis"}) std::erase(options, each);
-        for (int round = 0; round < 80; ++round) {
+        for (int round = 0; round < share_of_rounds(80); ++round) {
             std::vector<Arguments> groups{{subcommand}};
             for (auto left = random_() % 3; left > 0; --left) groups.push_back({one_of(others)});
             if (random_() % 2 == 0) groups.push_back({one_of(options)});

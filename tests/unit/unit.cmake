@@ -19,11 +19,11 @@ function(add_unit_program name pattern)
     kunci_add_test_program(${target} ${taken} ${ARGN})
     set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0)
     kunci_use_gtest(${target})
-    if(NOT KUNCI_SANITIZE STREQUAL "address")
+    if(NOT KUNCI_SANITIZE)
         kunci_discover(${target} unit unit)
         return()
     endif()
-    # With AddressSanitizer, a process for each test would double the time.
+    # With a sanitizer, a process for each test would double the time.
     foreach(shard RANGE 3)
         kunci_add_test(unit.${name}_${shard} LABEL unit COMMAND ${KUNCI_REPEAT_AFTER_STALL} ${CMAKE_TEST_LAUNCHER}
             $<TARGET_FILE:${target}> --gtest_brief=1)

@@ -1,7 +1,7 @@
 # The code on the pages that is not part of an example. Each script takes its blocks from a page, and runs them.
 
 # kunci_add_page_test(<name> [<argument>...] [REDIS] [LABEL consumer]). kunci_add_test reads the words in capitals.
-# A test that compiles kunci in one more way belongs to the suite consumer, which CI leaves to the full check.
+# A test that builds kunci in one more way belongs to the suite consumer, which CI leaves to the full check.
 function(kunci_add_page_test name)
     kunci_add_test(pages.${name} LABEL pages COMMAND bash "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/${name}.sh" ${ARGN})
 endfunction()
@@ -10,7 +10,7 @@ kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" contributing.sh crontab.sh d
     fencing_sql.sh fetch_content.sh first_command.sh hello.sh installed.sh packages.sh page.sh prebuilt.sh reference.sh)
 kunci_add_page_test(exempt_engine)
 kunci_add_page_test(fencing_sql)
-kunci_add_page_test(packages)
+kunci_add_page_test(packages LABEL consumer)
 if(TARGET kunci::hiredis)
     kunci_add_page_test(first_command LABEL consumer)
     kunci_add_page_test(hello REDIS LABEL consumer)

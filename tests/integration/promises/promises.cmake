@@ -9,6 +9,4 @@ else()
     target_link_options(kunci_promises_tests PRIVATE LINKER:--wrap=getaddrinfo)  # see moved_name_test.cpp
 endif()
 kunci_needs(kunci_promises_tests KUNCI_WALL_CLOCK_SHIM kunci_wall_clock_shim)
-if(NOT KUNCI_SANITIZE)
-    kunci_repeat_over_tls(promises "*/LossInTime.*/blocking_the_*:*/LossInTime.*/asio_the_*:*/Destructor.ends_*")
-endif()
+kunci_repeat_over_tls(promises "*/LossInTime.*/blocking_the_*:*/LossInTime.*/asio_the_*:*/Destructor.ends_*")

@@ -84,8 +84,12 @@ add_simulation(event_loop_lock_delay_on_three_servers 300 --event-loop --lock-de
 add_simulation(batches 500 --batches --servers 1 --threads 4)
 add_simulation(batches_on_three_servers 250 --batches --servers 3 --threads 4)
 
-# In parts, so that they run side by side. In CI they take about a minute together.
-foreach(part 1 2 3 4)
+# In parts, so that they run side by side. A scenario takes much longer than another schedule.
+set(parts 1 2 3 4)
+if(KUNCI_BRIEF_TESTS)
+    set(parts 1 2)
+endif()
+foreach(part IN LISTS parts)
     add_simulation(scenarios_${part} 500 --scenarios --seed ${part}000)
 endforeach()
 

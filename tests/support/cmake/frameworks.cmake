@@ -54,9 +54,10 @@ function(kunci_add_gtest folder)
     kunci_discover(${target} ${label} ${label})
 endfunction()
 
-# kunci_repeat_over_tls(<folder> <filter>): tests of a folder once more, with servers that speak TLS.
+# kunci_repeat_over_tls(<folder> <filter>): tests of a folder once more, with servers that speak TLS. Those of
+# `integration` cover all of the connection, and are enough for a brief or a sanitized build.
 function(kunci_repeat_over_tls folder filter)
-    if(KUNCI_HAS_TLS)
+    if(KUNCI_HAS_TLS AND (folder STREQUAL "integration" OR NOT (KUNCI_BRIEF_TESTS OR KUNCI_SANITIZE)))
         # A list of their own, because they would replace that of the suite.
         kunci_discover(kunci_${folder}_tests ${folder} ${folder}-over-tls ENVIRONMENT KUNCI_TEST_TLS=1
             TEST_FILTER "${filter}" TEST_LIST ${folder}_over_tls)
