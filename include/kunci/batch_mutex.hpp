@@ -1,5 +1,8 @@
 #pragma once
 
+#include <kunci/detail/standard.hpp>
+
+#ifdef KUNCI_CAN_COMPILE
 #include <kunci/clock.hpp>
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/intrusive_list.hpp>
@@ -363,3 +366,4 @@ class BatchMutex {
 };
 
 }  // namespace kunci
+#endif

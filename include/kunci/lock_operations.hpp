@@ -1,5 +1,8 @@
 #pragma once
 
+#include <kunci/detail/standard.hpp>
+
+#ifdef KUNCI_CAN_COMPILE
 #include <kunci/clock.hpp>
 #include <kunci/detail/loss_line.hpp>
 #include <kunci/detail/nested.hpp>
@@ -496,3 +499,4 @@ class LockOperations {
 };
 
 }  // namespace kunci
+#endif

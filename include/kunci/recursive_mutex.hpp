@@ -1,5 +1,8 @@
 #pragma once
 
+#include <kunci/detail/standard.hpp>
+
+#ifdef KUNCI_CAN_COMPILE
 #include <kunci/detail/printable.hpp>
 #include <kunci/distributed_mutex.hpp>
 #include <kunci/error.hpp>
@@ -153,3 +156,4 @@ class RecursiveMutex {
 };
 
 }  // namespace kunci
+#endif

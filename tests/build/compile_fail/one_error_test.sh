@@ -3,7 +3,8 @@
 # an unsupported system, the headers that users start from give one error, which says what is needed.
 set -euo pipefail
 compiler=$1 include=$2
-headers=(locks.hpp kunci.hpp hiredis.hpp testing.hpp src.hpp asio.hpp boost_asio.hpp boost_redis.hpp)
+headers=(locks.hpp kunci.hpp hiredis.hpp testing.hpp src.hpp asio.hpp boost_asio.hpp boost_redis.hpp admin.hpp
+    callback.hpp batch_mutex.hpp lock_operations.hpp recursive_mutex.hpp run_every.hpp testing/simulation.hpp)
 page=$include/../examples/guide/building.md
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
