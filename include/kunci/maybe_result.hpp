@@ -35,6 +35,8 @@ inline constexpr bool is_true_or_false = std::is_same_v<Value, bool> || std::is_
                                          (std::is_class_v<Value> && std::is_constructible_v<bool, Value&>);
 template <typename Value>
 inline constexpr bool is_true_or_false<MaybeResult<Value>> = true;
+template <typename Value>
+inline constexpr bool is_true_or_false<Contained<MaybeResult<Value>>> = true;
 
 /// Converts as a `MaybeResult` does. It has no constructors that would ask about `Value` in turn.
 template <typename Value>
@@ -87,9 +89,10 @@ class MaybeResult : public std::optional<Value>, detail::SecondBase<Value> {
     /// Like `std::optional::transform`, but returns a `MaybeResult` if the new value can be true or false.
     template <typename Self, typename Function>
     auto transform(this Self&& self, Function&& function) {
-        using Mapped = std::remove_cv_t<detail::ResultForValue<Function, Self>>;
+        using Returned = detail::ResultForValue<Function, Self>;
+        using Mapped = std::remove_cvref_t<Returned>;  // C++26 would make a plain optional of a `bool&`
         // Only the standard's own function can construct a value that cannot be moved.
-        if constexpr (detail::NeedsMaybeResult<Mapped> && std::is_move_constructible_v<Mapped>) {
+        if constexpr (detail::NeedsMaybeResult<Mapped> && std::is_constructible_v<Mapped, Returned&&>) {
             MaybeResult<Mapped> mapped;
             if (self.has_value())
                 mapped.emplace(std::invoke(std::forward<Function>(function), *std::forward<Self>(self)));

@@ -134,6 +134,19 @@ TEST(MaybeResult, transform_gives_a_plain_optional_only_for_a_value_that_cannot_
     EXPECT_TRUE(succeeded.transform([](bool) { return Pinned{}; }).has_value());
 }
 
+TEST(MaybeResult, transform_protects_a_reference_and_an_inner_result_too) {
+    MaybeResult<bool> failed{false};
+    const auto referred = failed.transform([](bool& value) -> bool& { return value; });
+    static_assert(std::is_same_v<decltype(referred), const MaybeResult<bool>>);
+    EXPECT_TRUE(referred == false);
+
+    MaybeResult<MaybeResult<bool>> nested;
+    nested.emplace(false);
+    const auto inner = nested.transform([](auto result) { return result; });
+    static_assert(!std::is_constructible_v<bool, decltype(inner)>);
+    EXPECT_FALSE(inner.value().value());
+}
+
 TEST(MaybeResult, transform_and_and_then_move_a_value_that_cannot_be_copied) {
     using Pointer = std::unique_ptr<int>;
     const auto seven = [] { return MaybeResult<Pointer>{std::make_unique<int>(7)}; };
