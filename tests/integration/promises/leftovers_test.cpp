@@ -1,6 +1,4 @@
 // Promise 4: an acquire that fails or is cancelled leaves nothing behind.
-#include <kunci/engine/protocol/release/owed_releases.hpp>
-
 #include "fixture.hpp"
 #include "support/process_facts.hpp"
 
@@ -193,7 +191,7 @@ TEST_P(Leftovers, none_of_a_guard_whose_work_was_cancelled) {
 /// A quorum goes on at full speed while the third server is silent, so the releases for that server pile up.
 class Backlog : public OnEachForm {
   protected:
-    static constexpr std::size_t limit = kunci::detail::protocol::OwedReleases::most_for_stalled_node;
+    static constexpr std::size_t limit = 1000;  // the releases owed to a silent server, by limits.md
 
     [[nodiscard]] Relay& relay() const { return servers_[2].relay; }
     [[nodiscard]] std::size_t grants() const { return grants_of(servers_[2].server); }
