@@ -1,4 +1,4 @@
-# Gives the tests their environment, so that a plain ctest works. A variable that the caller has set stays as it is.
+# Gives the tests their environment, so that a plain ctest works. kunci_set_for_tests keeps what the caller has set.
 
 set(kunci_environment "")
 # kunci_set_for_tests(<variable> <value>)
@@ -21,6 +21,8 @@ kunci_set_for_tests(KUNCI_RESTART_GRACE off)
 
 if(KUNCI_BRIEF_TESTS)
     kunci_set_for_tests(KUNCI_TEST_BRIEF 1)
+else()  # a variable that was left over in the shell must not shorten the full check
+    string(APPEND kunci_environment "unset(ENV{KUNCI_TEST_BRIEF})\n")
 endif()
 
 if(KUNCI_SANITIZE STREQUAL "thread")
