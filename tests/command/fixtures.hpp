@@ -6,6 +6,7 @@
 #include <kunci/kunci.hpp>
 
 #include "program.hpp"
+#include "support/contains.hpp"
 #include "support/redis_server.hpp"
 
 #include <fcntl.h>
@@ -47,10 +48,6 @@ inline Result kunci_on(const std::string& urls, std::vector<std::string> argumen
 }
 inline Result kunci_on(const RedisServer& server, const std::vector<std::string>& arguments) {
     return kunci_on(server.url(), arguments);
-}
-
-inline bool contains(const std::string& text, std::string_view part) {
-    return text.find(part) != std::string::npos;
 }
 
 /// The cells of one row of a table, by their headings.

@@ -153,7 +153,8 @@ TEST(Status, ends_with_trouble_if_the_server_does_not_answer) {
         const Result result = kunci_on(each, {"status", "k", "--json"});
         EXPECT_EQ(result.exit_code, 69);
         EXPECT_EQ(result.document()["locks"][0]["state"], "unknown");
-        EXPECT_TRUE(contains(result.document()["error"], std::to_string(server.port()))) << result.out;
+        EXPECT_TRUE(contains(result.document()["error"].get<std::string>(), std::to_string(server.port())))
+            << result.out;
         EXPECT_FALSE(contains(result.out + result.err, "open"));
     }
     server.kill();
@@ -250,7 +251,7 @@ TEST(Release, works_on_a_quorum_and_tells_trouble) {
     const Result trouble = kunci_on(servers.urls(), {"release", "k", "--token", secret, "--json"});
     EXPECT_EQ(trouble.exit_code, 69);
     EXPECT_TRUE(trouble.document()["released"].is_null());
-    EXPECT_TRUE(contains(trouble.document()["error"], std::to_string(servers[2].port())));
+    EXPECT_TRUE(contains(trouble.document()["error"].get<std::string>(), std::to_string(servers[2].port())));
     EXPECT_FALSE(contains(trouble.out + trouble.err, secret));
 }
 

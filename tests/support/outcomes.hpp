@@ -2,6 +2,7 @@
 
 #include <kunci/hiredis.hpp>
 
+#include "contains.hpp"
 #include "locks_on_redis.hpp"
 #include "redis_server.hpp"
 #include "thrown_by.hpp"
@@ -44,9 +45,6 @@ inline bool is_not_sent(const Outcome& outcome, Errc code = Errc::unreachable) {
 }
 inline bool is_maybe_executed(const Outcome& outcome, Errc code = Errc::maybe_executed) {
     return is_fault(outcome, Fault::Delivery::maybe_executed, code);
-}
-inline bool contains(std::string_view whole, std::string_view part) {
-    return whole.find(part) != std::string_view::npos;
 }
 
 /// The reply to a command that may meet a connection which has just been cut: until there is one.

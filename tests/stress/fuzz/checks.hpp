@@ -18,10 +18,6 @@ inline void require(bool holds, const char* property) {
     std::abort();
 }
 
-[[nodiscard]] inline bool contains(std::string_view text, std::string_view part) {
-    return text.find(part) != std::string_view::npos;
-}
-
 /// Returns the message if `action` throws `std::invalid_argument`. Any other exception ends the program.
 template <typename Action>
 [[nodiscard]] std::optional<std::string> refusal_of(const Action& action) {

@@ -66,7 +66,7 @@ class LeaseLedger {
         if (phase == Phase::releasing || phase == Phase::over) check_release(lease);
         if (std::ranges::any_of(nodes_, &Node::was_granted_last))
             require(lease.may_hold_a_key(), "a key that was granted is not forgotten");
-        require(!contains(lease.verdict().detail.view(), lease.token()), "a verdict hides the token");
+        require(!lease.verdict().detail.view().contains(lease.token()), "a verdict hides the token");
     }
 
     /// Call when the lease has been granted.

@@ -182,7 +182,7 @@ template <typename Machine>
 bool answer_all(Machine& machine, TimePoint now, const Reply& reply) {
     bool any = false;
     while (const auto request = machine.next_request(now)) {
-        require(!contains(request->command.wire(), "\r\n-"), "no command has a negative number");
+        require(!request->command.wire().contains("\r\n-"), "no command has a negative number");
         machine.on_outcome(request->node, request->id, reply, now);
         any = true;
     }
@@ -220,7 +220,7 @@ void live(const protocol::LeaseTerms& terms, const LockOptions& options) {
 /// The message for a short ttl names the shortest one. That one must work, and no shorter one.
 void check_advice(const std::string& message, double drift_factor) {
     constexpr std::string_view words = "it must be at least ";
-    if (!contains(message, words)) return;
+    if (!message.contains(words)) return;
     too_short.note();
     const std::chrono::milliseconds least{std::stoll(message.substr(message.find(words) + words.size()))};
     const auto is_refused = [&](Duration ttl) {
@@ -242,7 +242,7 @@ void check_lock_options(Input& input, const ClientOptions& client) {
     const protocol::ClientState state{client, {""}, 0ns};
     protocol::LeaseTerms terms;
     if (const auto refusal = refusal_of([&] { terms = state.terms_of(options); })) {
-        require(is_bad || contains(*refusal, "clock drift"), "only bad options of a lock are refused");
+        require(is_bad || refusal->contains("clock drift"), "only bad options of a lock are refused");
         return check_advice(*refusal, client.drift_factor);
     }
     require(!is_bad, "bad options of a lock are refused");
@@ -288,11 +288,11 @@ void check_connection_options(Input& input) {
     check_connection_times(options);
     const bool has_tls_option = options.tls_dangerously_accept_anybody || !options.tls_server_name.empty();
     const bool is_bad = options.acknowledged_by < 0 || (has_tls_option && !url.starts_with("rediss")) ||
-                        (options.credentials && contains(url, "@")) ||
-                        (!options.sentinel_password.empty() && !contains(url, "sentinel"));
+                        (options.credentials && url.contains("@")) ||
+                        (!options.sentinel_password.empty() && !url.contains("sentinel"));
     const auto refusal = refusal_of([&] { return detail::redis::Target{url, options}; });
     require(refusal.has_value() == is_bad, "only options that do not fit the URL are refused");
-    require(!contains(refusal.value_or(""), "s3cret"), "a refusal shows no password");
+    require(!refusal.value_or("").contains("s3cret"), "a refusal shows no password");
     connectable.note(!refusal);
 }
 

@@ -54,26 +54,26 @@ inline void check_verdict(protocol::Verb verb, const Outcome& outcome) {
     const bool is_error = outcome.reply().is(Reply::Kind::error);
     require(!is_error || verdict.answer != Answer::yes, "an error is never a yes");
     require(is_error || verdict.answer != Answer::failed, "only an error proves that nothing was executed");
-    require(!contains(verdict.detail.view(), token), "the text of a verdict hides the token");
-    require(!contains(verdict.code_word.view(), token), "the code word of a verdict hides the token");
+    require(!verdict.detail.view().contains(token), "the text of a verdict hides the token");
+    require(!verdict.code_word.view().contains(token), "the code word of a verdict hides the token");
     require(verdict.number <= FencingToken::largest, "a fencing token is below 2^53");
     require(verdict.holder_ttl.value_or(Duration{}) >= Duration{}, "a holder's TTL is not negative");
     fenced_grant.note(verdict.time_of_day.has_value());
 }
 
 inline void check_error(const std::string& text) {
-    require(contains(text, server_error_word(text)), "the code word is a part of the error");
+    require(text.contains(server_error_word(text)), "the code word is a part of the error");
     RedisUrl url;
     url.password = password;
     const Fault fault = detail::redis::Login{url}.refusal("AUTH", text, "");
     require(fault.delivery == Fault::Delivery::not_sent, "a refused login has sent no command");
-    require(!contains(fault.message, password), "a refused login hides the password");
+    require(!fault.message.contains(password), "a refused login hides the password");
 }
 
 inline void check_info(const std::string& info) {
     if (const auto id = info_field(info, "run_id")) {
         const std::string line = "\r\nrun_id:" + std::string{*id} + "\r\n";
-        require(!contains(*id, "\r\n") && contains("\r\n" + info + "\r\n", line), "a field is a whole line");
+        require(!id->contains("\r\n") && ("\r\n" + info + "\r\n").contains(line), "a field is a whole line");
     }
     const auto uptime = detail::redis::least_uptime(info);
     require(!uptime || uptime->count() >= 0, "an uptime is not negative");
@@ -109,7 +109,7 @@ class ClusterReader {
     void take(const Reply& reply) {
         if (const auto redirect = cluster::parse_redirect(reply.text(), "asked")) follow(*redirect);
         for (const std::string& id : cluster::node_ids_in(reply))
-            require(contains(reply.text(), id) && !contains(id, " "), "an ID is one word of the reply");
+            require(reply.text().contains(id) && !id.contains(" "), "an ID is one word of the reply");
         const cluster::Answer answer = cluster::answer_in(reply, "asked");
         if (answer) replace(*answer);
     }

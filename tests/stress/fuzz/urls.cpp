@@ -36,7 +36,7 @@ std::string escaped(std::string_view text) {
 }
 
 std::string text_of(const HostAndPort& address) {
-    const std::string host = contains(address.host, ":") ? '[' + escaped(address.host) + ']' : address.host;
+    const std::string host = address.host.contains(":") ? '[' + escaped(address.host) + ']' : address.host;
     return host + ':' + std::to_string(address.port);
 }
 
@@ -67,7 +67,7 @@ bool has_blank(std::string_view text) {
 void check_host(const HostAndPort& address) {
     require(!address.host.empty() && address.port != 0, "a server has a host and a port");
     require(!has_blank(address.host), "a host has no space and no control character");
-    with_ipv6.note(contains(address.host, ":"));
+    with_ipv6.note(address.host.contains(":"));
 }
 
 void check_hosts(const RedisUrl& url) {
@@ -126,20 +126,20 @@ void check_secrecy(std::string_view text, std::string_view password) {
     const std::size_t scheme = text.find("://");
     if (scheme == std::string_view::npos) return;
     // In unix://u:a@/b@/c, nobody can tell that the password was meant to be "a@/b".
-    if (contains(password, "@/") && scheme == 4) return;
+    if (password.contains("@/") && scheme == 4) return;
     // Nor that a line which looks like a comment is a part of it.
-    const bool may_have_comment = contains(text.substr(0, scheme), "#") || contains(password, "#");
+    const bool may_have_comment = text.substr(0, scheme).contains("#") || password.contains("#");
     if (may_have_comment && password.find_first_of("\r\n") != std::string_view::npos) return;
     // Nor where it ends in a command line, a .env file or a list of sentinels, if it has their separators.
     if (has_blank(password) && text.substr(0, scheme).find_first_of(" =") != std::string_view::npos) return;
-    if (contains(password, "sentinel://")) return;
+    if (password.contains("sentinel://")) return;
     std::string other{password};
     for (char& c : other) {
         if (c >= 'g' && c <= 'z') c = c == 'z' ? 'g' : static_cast<char>(c + 1);  // no hexadecimal digits
     }
     // Nor that "a:tcp://b c" is no list whose first URL has the address of Kubernetes for a port.
     const bool has_separator = password.find_first_of(" \t\r\n,;?") != std::string_view::npos;
-    if (has_separator && (contains(password, "tcp://") || contains(other, "tcp://"))) return;
+    if (has_separator && (password.contains("tcp://") || other.contains("tcp://"))) return;
     const std::string before = std::string{text.substr(0, scheme + 3)} + "user:";
     const std::string after = '@' + std::string{text.substr(scheme + 3)};
     require(shown_of(before + std::string{password} + after) == shown_of(before + other + after),
