@@ -18,7 +18,8 @@ cp -R "$root/examples/guide" wrong
 sed -i '/ remaining()/d; s/max_hold//g; s/too_young//; s/ hiredis_connections(/ connections(/' wrong/*.md wrong/reference/*.md
 sed -i 's/TimePoint valid_until() const;  *.. the end.*/void valid_until() const;/; s/std::string_view key) const;/int key) const;/' wrong/reference/guards.md
 ! names wrong >report || fail 'public_names.py misses nothing'
-! synopses wrong 2>>report || fail 'synopsis.py finds nothing wrong'
+mkdir one_page && cp wrong/reference/guards.md one_page # each further page takes seconds to compile
+! synopses one_page 2>>report || fail 'synopsis.py finds nothing wrong'
 line_of() { grep -nF "$1" wrong/reference/guards.md | cut -d : -f 1; }
 for expected in LockGuard::remaining LockOptions::max_hold too_young kunci::hiredis_connections \
     "guards.md:$(line_of 'void valid_until()'):" "guards.md:$(line_of 'int key'):"; do
