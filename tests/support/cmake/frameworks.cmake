@@ -19,6 +19,11 @@ endfunction()
 add_library(kunci_gtest_main STATIC support/gtest_main.cpp)
 target_link_libraries(kunci_gtest_main PUBLIC GTest::gtest PRIVATE kunci_dev_settings)
 set_target_properties(kunci_gtest_main PROPERTIES CXX_STANDARD 23 CXX_STANDARD_REQUIRED ON CXX_EXTENSIONS OFF)
+# g++ spends a tenth of its time on tracking locations inside GoogleTest's macros. Without that, it takes their variables
+# for the test's own, and warns of an EXPECT inside an EXPECT.
+if(KUNCI_BRIEF_TESTS AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+    target_compile_options(kunci_gtest_main INTERFACE -ftrack-macro-expansion=0 -Wno-shadow)
+endif()
 if(KUNCI_SANITIZE STREQUAL "thread")  # gtest_main.cpp says why
     target_link_options(kunci_gtest_main INTERFACE LINKER:--wrap=_ZNSt8__detail11__wait_implEPKvRNS_16__wait_args_baseE)
 endif()
