@@ -1,6 +1,6 @@
 # The code on the pages that is not part of an example. Each script takes its blocks from a page, and runs them.
 
-# kunci_add_page_test(<name> [<argument>...] [REDIS] [LABEL consumer]). kunci_add_test reads the words in capitals.
+# kunci_add_page_test(<name> [<argument>...] [REDIS] [LABEL <suite>]). kunci_add_test reads the words in capitals.
 # A test that builds kunci in one more way belongs to the suite consumer, which CI leaves to the full check.
 function(kunci_add_page_test name)
     kunci_add_test(pages.${name} LABEL pages COMMAND bash "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/${name}.sh" ${ARGN})
@@ -22,7 +22,7 @@ endif()
 # Asio 1.22 has no coroutines with clang++.
 if(TARGET kunci::hiredis AND TARGET kunci_asio AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     kunci_add_page_test(reference "${PROJECT_BINARY_DIR}/Doxyfile.kunci_reference" "${CMAKE_CXX_COMPILER}"
-        "${KUNCI_ASIO_INCLUDE_DIR}")
+        "${KUNCI_ASIO_INCLUDE_DIR}" LABEL static)  # with the other checks of the public headers
 endif()
 if(TARGET kunci_command)
     kunci_add_page_test(contributing LABEL consumer)

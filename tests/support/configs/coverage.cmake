@@ -1,4 +1,4 @@
-# Counts how often each line runs, for llvm-cov. `tests/run --coverage` runs the suites of CI so, and writes the report.
+# Counts how often each line runs, for llvm-cov. `tests/run --coverage` runs the tests so, and writes the report.
 include("${CMAKE_CURRENT_LIST_DIR}/clang.cmake")
 set(KUNCI_BUILD_EXAMPLES OFF CACHE BOOL "")
 set(KUNCI_BUILD_COMMAND ON CACHE STRING "")
